@@ -1,9 +1,9 @@
 """The daemon: starts the actors, and ends them in order when it gets a signal. `program.py` starts the daemon.
 
 SIGINT, SIGTERM and SIGUSR1 end it. They differ in what they leave for the next daemon, so that a restart loses no
-packet (`STAYS`). A second signal ends it at once. On SIGHUP it opens its log file again and reads its configuration
-again. SIGHUP does no harm if there is neither, as when its terminal closes. The exit status is 0 after an orderly end,
-and 1 if the daemon could not start.
+packet (`LEFT_BY_SIGNAL`). A second signal ends it at once. On SIGHUP it opens its log file again and reads its
+configuration again. SIGHUP does no harm if there is neither, as when its terminal closes. The exit status is 0 after an
+orderly end, and 1 if the daemon could not start.
 """
 
 from __future__ import annotations
@@ -70,14 +70,13 @@ KEYS_OF: Mapping[Role, tuple[str, ...]] = {
     Role.EXIT: ("acceptDefaults", "advertiseDefaults", "advertise", MESHES, EXIT, SHARED),
 }
 """The configuration keys on which these actors depend. An actor is replaced when one of its keys changes."""
-STAYS = {signal.SIGINT: Stays.NOTHING, signal.SIGTERM: Stays.TUNNELS, signal.SIGUSR1: Stays.EVERYTHING}
-"""The things that the daemon leaves for the next one, by signal. SIGTERM may mean an end or a restart, so the tunnels
-stay for a while."""
+LEFT_BY_SIGNAL = {signal.SIGINT: Stays.NOTHING, signal.SIGTERM: Stays.TUNNELS, signal.SIGUSR1: Stays.EVERYTHING}
+"""SIGTERM may mean an end or a restart, so the tunnels stay for a while."""
 REMOVE_AFTER = 10
 """seconds from the end of a daemon until the tunnels that it left are removed."""
-PREDECESSOR_ENDS = 2.0
+LOCK_TIMEOUT = 2.0
 """seconds that an earlier daemon has to end and release the state folder."""
-_REMOVE = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
+_DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
 """A shell script that waits before it removes the interfaces. SIGTERM ends the wait, so that a machine that shuts down
 has them removed at once."""
 END_LIMIT = sum(limit for _, limit in STAGES) + 2.0
@@ -89,7 +88,7 @@ def production(config: Config, runtime: ThreadedRuntime) -> Cast:
     settings = Settings(
         config.name,
         role="metered" if config.metered else config.role,
-        listen=_gossip_place(config),
+        listen=_gossip_endpoint(config),
         keepalive=config.keep_alive_wg,
         public_endpoints=config.public_endpoint,
         ip_discovery=config.ip_discovery,
@@ -121,7 +120,7 @@ def production(config: Config, runtime: ThreadedRuntime) -> Cast:
         ),
         lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         Underlay,
-        prober=(lambda _: _prober(config, runtime)) if config.exit_probe or _offered(config) else None,
+        prober=(lambda _: _prober(config, runtime)) if config.exit_probe or _networks_behind(config) else None,
         port_mapping=(lambda keys: _port_mapping(runtime, keys)) if config.port_mapping else None,
         metrics=(lambda _: _metrics(config, runtime)) if config.metrics_listen else None,
         ml_kem=MlKemProcess(),
@@ -140,14 +139,14 @@ def _forwards(config: Config) -> bool:
     return bool(config.exit.offer or config.shared.ipv6)
 
 
-def _offered(config: Config) -> frozenset[IPv6Network]:
+def _networks_behind(config: Config) -> frozenset[IPv6Network]:
     """The networks behind this node. Those of IPv4 are mapped prefixes."""
     return config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
 
 
 def _prober(config: Config, runtime: Runtime) -> Actor:
     # Without an interface, no packets come for these networks.
-    networks = _offered(config) if config.backend != "dry-run" else frozenset()
+    networks = _networks_behind(config) if config.backend != "dry-run" else frozenset()
     return ProberActor(runtime, config.exit_probe, networks)
 
 
@@ -168,11 +167,11 @@ def _port_mapping(runtime: Runtime, keys: Keys) -> Actor:
 
 
 def _metrics(config: Config, runtime: Runtime) -> Actor:
-    (place,) = config.metrics_listen
-    return MetricsActor(runtime, ip_address(place.host), place.port or 0)
+    (endpoint,) = config.metrics_listen
+    return MetricsActor(runtime, ip_address(endpoint.host), endpoint.port or 0)
 
 
-def _gossip_place(config: Config) -> tuple[str, int]:
+def _gossip_endpoint(config: Config) -> tuple[str, int]:
     """The address and port at which gossip listens. A client only dials out, so it listens where nobody else can reach
     it."""
     return ("127.0.0.1", 0) if config.is_client else (config.gossip_address, config.gossip_port)
@@ -180,11 +179,11 @@ def _gossip_place(config: Config) -> tuple[str, int]:
 
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_files())
-    return GossipActor(runtime, keys, *_gossip_place(config), limits)
+    return GossipActor(runtime, keys, *_gossip_endpoint(config), limits)
 
 
 class Reloading:
-    """Reads the configuration file again that the daemon was started with. See `Cast.reload`."""
+    """Applies reloads and the commands that change the configuration. See `Cast.reload` and `Cast.switch`."""
 
     def __init__(self, read: Callable[[], Config], running: Config, runtime: ThreadedRuntime) -> None:
         self._read = read
@@ -194,20 +193,20 @@ class Reloading:
     def __call__(self) -> Reloaded:
         return self._apply(self._read())
 
-    def switch(self, command: str, asked: Mapping[str, object]) -> Reloaded:
+    def switch(self, command: str, arguments: Mapping[str, object]) -> Reloaded:
         """See `Cast.switch`."""
         running = self._running
         match command:
             case "exit":
-                switch = running.exit.turned(asked)
+                switch = running.exit.turned(arguments)
                 write_switch(running.state_dir, switch)
                 return self._apply(replace(running, exit=switch))
             case "share":
-                shared = running.shared.shared(asked)
+                shared = running.shared.shared(arguments)
             case "unshare":
-                shared = running.shared.unshared(asked)
+                shared = running.shared.unshared(arguments)
             case _:
-                shared = replace(running.shared, ipv4_for_all=asked.get("on") is True)
+                shared = replace(running.shared, ipv4_for_all=arguments.get("on") is True)
         write_shared(running.state_dir, shared)
         return self._apply(replace(running, shared=shared))
 
@@ -215,19 +214,19 @@ class Reloading:
         change = compare(self._running, wanted)
         self._running = change.effective
         configure_logs(self._running.log_level, self._running.log_format)
-        replaced = tuple(role for role, keys in KEYS_OF.items() if change.changes(*keys))
-        cast = self.within(production(self._running, self._runtime))
+        replaced = tuple(role for role, keys in KEYS_OF.items() if change.affects(*keys))
+        cast = self.attach_to(production(self._running, self._runtime))
         return Reloaded(cast, change.at_once, change.restart, replaced)
 
-    def within(self, cast: Cast) -> Cast:
+    def attach_to(self, cast: Cast) -> Cast:
         return replace(cast, reload=self, switch=self.switch)
 
 
 def remove_later() -> None:
     """Start a process that removes the interfaces after a while, unless another daemon runs by then."""
-    again = [sys.executable, *sys.orig_argv[1:], "--clean-up"]
+    clean_up = [sys.executable, *sys.orig_argv[1:], "--clean-up"]
     subprocess.Popen(
-        ["sh", "-c", _REMOVE, str(REMOVE_AFTER), *again],
+        ["sh", "-c", _DELAY_SCRIPT, str(REMOVE_AFTER), *clean_up],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
@@ -235,7 +234,7 @@ def remove_later() -> None:
     )
 
 
-class Events:
+class _MainQueue:
     """The signals, and at last the result of the daemon, for which the main thread waits.
 
     Python misses a signal that arrives just before a thread begins to wait for a queue, until something else happens.
@@ -243,18 +242,18 @@ class Events:
 
     def __init__(self) -> None:
         self._queue: queue.SimpleQueue[Shutdown | Reload | Problem | None] = queue.SimpleQueue()
-        self._woken, self._wakes = os.pipe()
-        os.set_blocking(self._wakes, False)
-        signal.set_wakeup_fd(self._wakes, warn_on_full_buffer=False)
+        self._read_end, self._write_end = os.pipe()
+        os.set_blocking(self._write_end, False)
+        signal.set_wakeup_fd(self._write_end, warn_on_full_buffer=False)
 
     def put(self, event: Shutdown | Reload | Problem | None) -> None:
         self._queue.put(event)
         with suppress(BlockingIOError):
-            os.write(self._wakes, b"\0")
+            os.write(self._write_end, b"\0")
 
     def get(self) -> Shutdown | Reload | Problem | None:
         while self._queue.empty():
-            os.read(self._woken, 1024)
+            os.read(self._read_end, 1024)
         return self._queue.get()
 
 
@@ -263,9 +262,9 @@ def serve(config: Config, read: Callable[[], Config] | None = None, only_removes
     again. `only_removes`: see `Node`."""
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
-    events = Events()
+    events = _MainQueue()
     cast = production(config, runtime)
-    cast = Reloading(read, config, runtime).within(cast) if read is not None else cast
+    cast = Reloading(read, config, runtime).attach_to(cast) if read is not None else cast
     node = Node(runtime, cast, events.put, only_removes)
     output = OutputFiles()
 
@@ -274,7 +273,7 @@ def serve(config: Config, read: Callable[[], Config] | None = None, only_removes
         signal.signal(number, signal.SIG_DFL)
         signal.alarm(math.ceil(END_LIMIT))
         notify(STOPPING)
-        stays = STAYS[signal.Signals(number)]
+        stays = LEFT_BY_SIGNAL[signal.Signals(number)]
         if stays is Stays.TUNNELS and not os.path.exists(sys.argv[0]):
             # The program has been uninstalled, so it could not remove the tunnels later.
             stays = Stays.NOTHING
@@ -287,7 +286,7 @@ def serve(config: Config, read: Callable[[], Config] | None = None, only_removes
             log("error", "log not reopened", {"file": error.filename, "problem": error.strerror})
         events.put(Reload())
 
-    for number in STAYS:
+    for number in LEFT_BY_SIGNAL:
         signal.signal(number, stop)
     signal.signal(signal.SIGHUP, hang_up)
     runtime.start(node)
@@ -305,7 +304,7 @@ def run(config: Config, read: Callable[[], Config], clean_up: bool) -> Problem |
         return None
     try:
         if not clean_up:
-            await_end(config.state_dir, PREDECESSOR_ENDS, END_LIMIT)
+            await_end(config.state_dir, LOCK_TIMEOUT, END_LIMIT)
         return serve(config, read, clean_up)
     except LocalError as error:
         return error.problem

@@ -105,14 +105,14 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> di
     `meshes` are the names of this node's meshes by id, if they are known.
     """
     from smeg.config.configuration import parse
-    from smeg.config.predecessor import is_predecessors, translate
+    from smeg.config.predecessor import is_predecessor_file, translate
     from smeg.config.remarks import remarks
 
     try:
         said = _said(parse(text, name, usual()))
         return {"predecessor": False, "set": said, "notes": remarks(text, name, meshes)}
     except LocalError:
-        if not is_predecessors(text):
+        if not is_predecessor_file(text):
             raise
     found = translate(text)
     keys = [

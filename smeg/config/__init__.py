@@ -1,7 +1,6 @@
 """The configuration file: its keys, how it is read, and which changes take effect at once.
 
-`keys` has the table of all keys. The reader, the documentation and `smeg-cli config init` are based on it. To add a
-key, add a row there and a field in `configuration`. `reloading` says which keys take effect without a restart.
+`keys` declares every key, and is the only file to change here for a new one. `configuration` has `parse`.
 """
 
 from smeg.moved import departed

@@ -1,8 +1,7 @@
-"""The configuration of a node: its fields, its defaults, and how the YAML text of a file is turned into it.
+"""The configuration of a node: its defaults, and how the YAML text of a file is turned into it.
 
 `parse` reports every mistake in a file at once, each with its line. This module opens no file and asks neither the
-system nor the network: `defaults` gets the host name, the privileges and the environment as arguments. `KEYS` is the
-only table of keys, and the one in `docs/configuration.md` is made from it (`table`).
+system nor the network: `defaults` gets the host name, the privileges and the environment as arguments.
 """
 
 from __future__ import annotations
@@ -10,77 +9,31 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields, replace
-from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
-from smeg.config.keys import KEYS, Key
+from smeg.config.keys import KEYS, FileConfig, Key
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
 from smeg.errors import LocalError
 from smeg.folders import control_socket, usual_folders
 from smeg.model.exits import ExitSwitch
-from smeg.model.hooks import Command, Hook, HookPolicy, Hooks
+from smeg.model.hooks import Hook, HookPolicy, Hooks
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.model.shared_here import SharedHere
 
 __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]
 
 
 @dataclass(frozen=True, slots=True)
-class Config:
-    """A node's configuration, complete and checked. `KEYS` explains each field."""
+class Config(FileConfig):
+    """A node's configuration, complete and checked: the keys of the file, and what commands have set."""
 
-    state_dir: Path
-    runtime_dir: Path
-    name: str
-    control_group: str = ""
-    role: Literal["auto", "peer", "client"] = "auto"
-    metered: bool = False
-    gossip_port: int = 51800
-    gossip_address: str = "*"
-    public_endpoint: tuple[PublicEndpoint, ...] = ()
-    ip_discovery: Literal["outgoing", "peers"] = "outgoing"
-    port_mapping: bool = False
-    backend: Literal["auto", "kernel", "userspace", "dry-run"] = "auto"
-    wireguard_program: str = "wireguard-go"
-    wireguard_port: int = 51820
-    mtu: int = 1420
-    forwarding: Literal["mesh", "host", "none"] = "mesh"
-    packet_filter: Literal["manage", "leave"] = "manage"
-    preshared_keys: bool = True
-    keep_alive_wg: int = 25
-    heart_beat_interval: float = 5.0
-    suspect_after: float = 3.0
-    restart_grace: float = 30.0
-    repair_interval: float = 10.0
-    advertise_routes: bool = False
-    advertise: tuple[IPv6Network, ...] = ()
-    advertise_defaults: bool = False
-    accept_defaults: bool = False
-    import_routes: tuple[PrefixRule, ...] = ()
-    export_routes: tuple[PrefixRule, ...] = ()
-    weight: int = 1
-    shards: int = 1
-    exit_probe: tuple[PublicEndpoint, ...] = ()
-    dns_address: tuple[IPv4Address | IPv6Address, ...] = ()
-    dns_port: int = 51753
-    dns_resolved: bool = True
-    dns_zone: str = "smeg"
-    hosts_file: str = ""
-    pre_up: tuple[Command, ...] = ()
-    post_up: tuple[Command, ...] = ()
-    pre_down: tuple[Command, ...] = ()
-    post_down: tuple[Command, ...] = ()
-    hook_timeout: float = 10.0
-    metrics_listen: tuple[PublicEndpoint, ...] = ()
-    log_level: Literal["debug", "info", "warning", "error"] = "info"
-    log_format: Literal["text", "json"] = "text"
     meshes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The settings for single meshes: by the name or id of the mesh, and then by field."""
     exit: ExitSwitch = field(default_factory=ExitSwitch)
-    """The switch of `smeg-cli exit`. It is not in the configuration file, and comes before `accept_defaults` and
+    """The switch of `smeg-cli exit`. It is not in the configuration file, and overrides `accept_defaults` and
     `advertise_defaults`."""
     shared: SharedHere = field(default_factory=SharedHere)
     """The networks of `smeg-cli share`. They are not in the configuration file, and come in addition to `advertise`."""
@@ -98,14 +51,16 @@ class Config:
     @property
     def hooks(self) -> HookPolicy:
         """The commands to run when interfaces come and go, in general and for each mesh."""
-        return HookPolicy(_hooks(self), {mesh: _hooks(replace(self, **own)) for mesh, own in self.meshes.items()})
+        return HookPolicy(
+            _hooks(self), {mesh: _hooks(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
+        )
 
     @property
     def routes(self) -> RoutePolicy:
         """The settings for routes, in general and for each mesh."""
         is_exit = self.advertise_defaults if self.exit.offer is None else self.exit.offer
         behind = {*self.advertise, *self.shared.ipv6, *([DEFAULT] if is_exit else [])}
-        meshes = {mesh: _mesh_policy(replace(self, **own)) for mesh, own in self.meshes.items()}
+        meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         bits = self.shards.bit_length() - 1
         return RoutePolicy(
             frozenset(behind),
@@ -165,7 +120,7 @@ def table() -> str:
     lines = ["| Key | Value | Unit | Default | Meaning |", "|---|---|---|---|---|"]
     for key in KEYS:
         name = f"`{key.name}`{' *' if key.each_mesh else ''}"
-        lines.append(f"| {name} | {key.expected} | {key.unit} | {default_text(key)} | {key.meaning} |")
+        lines.append(f"| {name} | {key.type.expected} | {key.type.unit} | {default_text(key)} | {key.meaning} |")
     return "\n".join(lines) + "\n"
 
 
@@ -183,7 +138,7 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
         line = reading.lines.get("runtimeDir") or reading.lines.get("stateDir", 1)
         reading.wrong(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
     if reading.mistakes:
-        message = "\n".join(f"{source}:{line}: {words}" for line, words in sorted(reading.mistakes))
+        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(reading.mistakes))
         hint = "correct these lines; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", message, hint)
     return config

@@ -1,16 +1,20 @@
-"""The table of all keys that a configuration file may hold, with name, type, unit, default, meaning and check.
+"""The keys of the configuration file, with their types, defaults, meanings and checks.
 
-The keys of the predecessor are here, too, with their replacements.
+To add a key, add a field to `FileConfig`. The reader, `smeg-cli config init`, `smeg-cli reload` and the table in
+`docs/configuration.md` follow from it. The keys of the predecessor and of other programs are at the end.
 """
 
-from __future__ import annotations
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields, replace
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
+from pathlib import Path
+from typing import Annotated, Literal, get_args
 
-from collections.abc import Mapping
-from dataclasses import dataclass
-
+from smeg import notation
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     Check,
+    PublicEndpoint,
     bind_address,
     endpoint,
     folder,
@@ -33,10 +37,10 @@ from smeg.config.values import (
     zone,
 )
 from smeg.dns_labels import WORDS as NAME_WORDS
-from smeg.model.hooks import MAX_COMMANDS
+from smeg.model.hooks import MAX_COMMANDS, Command
 from smeg.model.load_sharing import MAX_WEIGHT
+from smeg.model.route_policy import PrefixRule
 from smeg.notation import duration_text, size
-from smeg.notation import seconds as read_seconds
 
 MAX_TEXT = 64 * 1024
 """characters of a configuration file."""
@@ -49,167 +53,233 @@ MAX_MESHES = 256
 
 
 @dataclass(frozen=True, slots=True)
-class Key:
-    """One key that a configuration file may hold."""
-
-    name: str
-    field: str
-    """The field of `Config`."""
+class ValueType:
     expected: str
     """The type and range, in words."""
-    meaning: str
     check: Check
     unit: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    type: ValueType
+    meaning: str
     default: str = ""
-    """The default in words, if it depends on the machine. Empty if `Config` has the default."""
-    many: int = 0
-    """The most values that a list may have. A single value is accepted, too. 0 means that lists are not accepted."""
+    """The default in words, if the default of the field does not show it."""
+    max_values: int = 0
+    """The longest list that is accepted. A single value is accepted, too. 0 means that lists are not accepted."""
     each_mesh: bool = False
     """Whether `meshes` may set it for one mesh."""
+    restart: bool = False
+    """Whether a new value takes effect only after a restart. Otherwise a reload applies it."""
+    field: str = ""
+    """The field of `FileConfig`. `KEYS` fills it in."""
+
+    @property
+    def name(self) -> str:
+        """The name in the file: `gossipPort` for the field `gossip_port`."""
+        first, *rest = self.field.split("_")
+        return first + "".join(map(str.capitalize, rest))
 
     @property
     def may_be_none(self) -> bool:
         """Whether `none` stands for an empty list. For rules it would be unclear whether no route passes, or all do."""
-        return self.many > 0 and self.check is not rule
-
-    @property
-    def restart(self) -> bool:
-        """Whether a new value takes effect only after a restart."""
-        return self.name in NEEDS_RESTART
+        return self.max_values > 0 and self.type is not _RULES
 
 
-NEEDS_RESTART = frozenset(
-    ("stateDir", "runtimeDir", "gossipPort", "gossipAddress", "backend", "wireguardProgram", "wireguardPort",
-     "heartBeatInterval", "suspectAfter", "restartGrace", "repairInterval", "portMapping", "presharedKeys")
-)  # fmt: skip
-"""All other keys take effect at once when the file is read again."""
-
-_ENDPOINT_WORDS = "an IP address or DNS name, without or with a port ([address]:port for IPv6), or a list of them"
+def _number(low: int, high: int, parse: Callable[[str], float] = notation.whole, unit: str = "") -> ValueType:
+    return ValueType(f"a whole number from {low} to {high}", whole(low, high, parse), unit)
 
 
-def _duration(low: float, high: float) -> str:
-    return f"a duration from {duration_text(low)} to {duration_text(high)}"
+def _duration(low: float, high: float) -> ValueType:
+    return ValueType(f"a duration from {duration_text(low)} to {duration_text(high)}", seconds(low, high), "seconds")
 
 
-_COMMANDS = "a command line that begins with a program's absolute path, or a list of them"
-_RULES = "an IPv6 prefix, with ! before it to exclude it, or a list of them"
+def _choice(*words: str) -> ValueType:
+    return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
 
-KEYS: tuple[Key, ...] = (
-    Key("stateDir", "state_dir", "an absolute path", "Where keys and state are kept (mode 0700).", folder,
-        default="/var/lib/smegmesh for root, else $XDG_STATE_HOME/smegmesh"),
-    Key("runtimeDir", "runtime_dir", f"an absolute path short enough for a socket in it ({MAX_SOCKET_PATH} bytes)",
-        "Where the control socket is created (mode 0700). It must differ from stateDir.", runtime_folder,
-        default="/run/smegmesh for root, else $XDG_RUNTIME_DIR/smegmesh"),
-    Key("controlGroup", "control_group", "the name of a group",
-        "Members of this group can use the control socket, and so control the node's meshes.", group,
-        default="`smeg-api` for root, if it exists"),
-    Key("name", "name", f"a name: {NAME_WORDS}", "The node's name, as the other members see it.", label,
-        default="the host name"),
-    Key("role", "role", "auto, peer or client",
+
+_BOOLEAN = ValueType("true or false", truth)
+_COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
+_RULES = ValueType("an IPv6 prefix, with ! before it to exclude it, or a list of them", rule)
+
+
+# fmt: off
+@dataclass(frozen=True, slots=True)
+class FileConfig:
+    """One field for each key of the file."""
+
+    state_dir: Annotated[Path, Key(
+        ValueType("an absolute path", folder), "Where keys and state are kept (mode 0700).",
+        default="/var/lib/smegmesh for root, else $XDG_STATE_HOME/smegmesh", restart=True)]
+    runtime_dir: Annotated[Path, Key(
+        ValueType(f"an absolute path short enough for a socket in it ({MAX_SOCKET_PATH} bytes)", runtime_folder),
+        "Where the control socket is created (mode 0700). It must differ from stateDir.",
+        default="/run/smegmesh for root, else $XDG_RUNTIME_DIR/smegmesh", restart=True)]
+    name: Annotated[str, Key(
+        ValueType(f"a name: {NAME_WORDS}", label), "The node's name, as the other members see it.",
+        default="the host name")]
+    control_group: Annotated[str, Key(
+        ValueType("the name of a group", group),
+        "Members of this group can use the control socket, and so control the node's meshes.",
+        default="`smeg-api` for root, if it exists")] = ""
+    role: Annotated[Literal["auto", "peer", "client"], Key(
+        _choice("auto", "peer", "client"),
         "A peer accepts connections and relays for clients; a client only makes connections. With auto the other "
-        "members find out whether they can reach this node.", one_of("auto", "peer", "client")),
-    Key("metered", "metered", "true or false",
+        "members find out whether they can reach this node.")] = "auto"
+    metered: Annotated[bool, Key(
+        _BOOLEAN,
         "Whether this node's line is paid for by the byte. It is a client then, sends a few bytes a second while it is "
-        "idle, and notices failures later.", truth),
-    Key("publicEndpoint", "public_endpoint", _ENDPOINT_WORDS,
-        f"Where others can reach this node; at most {MAX_PUBLIC_ENDPOINTS}. The default port is gossipPort.", endpoint,
-        many=MAX_PUBLIC_ENDPOINTS),
-    Key("ipDiscovery", "ip_discovery", "outgoing or peers",
+        "idle, and notices failures later.")] = False
+
+    # Gossip.
+
+    public_endpoint: Annotated[tuple[PublicEndpoint, ...], Key(
+        ValueType("an IP address or DNS name, without or with a port ([address]:port for IPv6), or a list of them",
+                  endpoint),
+        f"Where others can reach this node; at most {MAX_PUBLIC_ENDPOINTS}. The default port is gossipPort.",
+        max_values=MAX_PUBLIC_ENDPOINTS)] = ()
+    ip_discovery: Annotated[Literal["outgoing", "peers"], Key(
+        _choice("outgoing", "peers"),
         "Which address this node publishes without publicEndpoint: that of its outgoing connections, or first the one "
-        "that at least two peers see.", one_of("outgoing", "peers")),
-    Key("portMapping", "port_mapping", "true or false",
-        "Whether to ask the router (by PCP, NAT-PMP or UPnP) for ports, so that others can reach this node.", truth),
-    Key("gossipPort", "gossip_port", "a whole number from 0 to 65535",
+        "that at least two peers see.")] = "outgoing"
+    port_mapping: Annotated[bool, Key(
+        _BOOLEAN, "Whether to ask the router (by PCP, NAT-PMP or UPnP) for ports, so that others can reach this node.",
+        restart=True)] = False
+    gossip_port: Annotated[int, Key(
+        _number(0, 65535),
         "The TCP port on which nodes talk to each other, and the UDP port for their heartbeats; 0 takes any free one.",
-        whole(0, 65535)),
-    Key("gossipAddress", "gossip_address", 'an IP address, or "*" (in quotes) for all IPv4 and IPv6 addresses',
-        "The address to listen on for other nodes. A client listens only on loopback.", bind_address),
-    Key("backend", "backend", "auto, kernel, userspace or dry-run",
+        restart=True)] = 51800
+    gossip_address: Annotated[str, Key(
+        ValueType('an IP address, or "*" (in quotes) for all IPv4 and IPv6 addresses', bind_address),
+        "The address to listen on for other nodes. A client listens only on loopback.", restart=True)] = "*"
+
+    # WireGuard.
+
+    backend: Annotated[Literal["auto", "kernel", "userspace", "dry-run"], Key(
+        _choice("auto", "kernel", "userspace", "dry-run"),
         "What runs the WireGuard interfaces. auto uses the first that works; dry-run creates none.",
-        one_of("auto", "kernel", "userspace", "dry-run")),
-    Key("wireguardProgram", "wireguard_program", "a program's name, or its absolute path",
-        "The program that the userspace backend starts. The default is the newest wireguard-go on this host.", program),
-    Key("wireguardPort", "wireguard_port", "a whole number from 1 to 65535",
+        restart=True)] = "auto"
+    wireguard_program: Annotated[str, Key(
+        ValueType("a program's name, or its absolute path", program),
+        "The program that the userspace backend starts. The default is the newest wireguard-go on this host.",
+        restart=True)] = "wireguard-go"
+    wireguard_port: Annotated[int, Key(
+        _number(1, 65535),
         "The first UDP port to try. Each mesh takes the next free one, and keeps it. While another program uses that "
-        "port, the mesh uses another, and `status` says which.", whole(1, 65535)),
-    Key("mtu", "mtu", "a whole number from 1280 to 9000", "The MTU of the WireGuard interfaces.",
-        whole(1280, 9000, size), unit="bytes"),
-    Key("forwarding", "forwarding", "mesh, host or none",
+        "port, the mesh uses another, and `status` says which.", restart=True)] = 51820
+    mtu: Annotated[int, Key(_number(1280, 9000, size, "bytes"), "The MTU of the WireGuard interfaces.")] = 1420
+    forwarding: Annotated[Literal["mesh", "host", "none"], Key(
+        _choice("mesh", "host", "none"),
         "Where a peer may turn on IPv6 forwarding: for its meshes (needs Linux 6.17), for the host, or not at all.",
-        one_of("mesh", "host", "none")),
-    Key("packetFilter", "packet_filter", "manage or leave",
-        "Whether a peer may open this host's firewall for the packets that it forwards.", one_of("manage", "leave")),
-    Key("presharedKeys", "preshared_keys", "true or false",
-        "Whether to protect tunnels in use against future quantum computers, with a preshared key for each.", truth),
-    Key("keepAliveWg", "keep_alive_wg", "whole seconds from 0 to 65535",
-        "How often a client sends a packet to keep NAT open; 0 is never.", whole(0, 65535, read_seconds),
-        unit="seconds"),
-    Key("heartBeatInterval", "heart_beat_interval", _duration(0.2, 3600),
+    )] = "mesh"
+    packet_filter: Annotated[Literal["manage", "leave"], Key(
+        _choice("manage", "leave"),
+        "Whether a peer may open this host's firewall for the packets that it forwards.")] = "manage"
+    preshared_keys: Annotated[bool, Key(
+        _BOOLEAN, "Whether to protect tunnels in use against future quantum computers, with a preshared key for each.",
+        restart=True)] = True
+    keep_alive_wg: Annotated[int, Key(
+        ValueType("whole seconds from 0 to 65535", whole(0, 65535, notation.seconds), "seconds"),
+        "How often a client sends a packet to keep NAT open; 0 is never.")] = 25
+
+    # Liveness and repair.
+
+    heart_beat_interval: Annotated[float, Key(
+        _duration(0.2, 3600),
         "How often the leader asks who is alive. A member that misses three times is pruned until it answers again.",
-        seconds(0.2, 3600), unit="seconds"),
-    Key("suspectAfter", "suspect_after", _duration(1, 12),
+        restart=True)] = 5.0
+    suspect_after: Annotated[float, Key(
+        _duration(1, 12),
         "How long a neighbour may be silent before it is suspected. Use 5 for hosts that often freeze for a moment.",
-        seconds(1, 12), unit="seconds"),
-    Key("restartGrace", "restart_grace", _duration(0, 3600),
-        "How long a member keeps its tunnels while its host is up but its daemon is not.", seconds(0, 3600),
-        unit="seconds"),
-    Key("repairInterval", "repair_interval", _duration(0.1, 3600),
-        "How often this node compares its state with another node.", seconds(0.1, 3600), unit="seconds"),
-    Key("advertiseRoutes", "advertise_routes", "true or false",
-        "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.", truth,
-        each_mesh=True),
-    Key("advertise", "advertise", "an IPv6 prefix, or a list of them",
+        restart=True)] = 3.0
+    restart_grace: Annotated[float, Key(
+        _duration(0, 3600), "How long a member keeps its tunnels while its host is up but its daemon is not.",
+        restart=True)] = 30.0
+    repair_interval: Annotated[float, Key(
+        _duration(0.1, 3600), "How often this node compares its state with another node.", restart=True)] = 10.0
+
+    # Routes.
+
+    advertise_routes: Annotated[bool, Key(
+        _BOOLEAN, "Whether this node is a bridge, which advertises the routes of each mesh to its other meshes.",
+        each_mesh=True)] = False
+    advertise: Annotated[tuple[IPv6Network, ...], Key(
+        ValueType("an IPv6 prefix, or a list of them", route),
         f"Networks behind this node to advertise to its meshes; at most {MAX_ADVERTISED}. Its token must allow them.",
-        route, many=MAX_ADVERTISED),
-    Key("advertiseDefaults", "advertise_defaults", "true or false",
-        "Whether this node is an exit, which advertises the IPv6 default route ::/0. Its token must allow it.", truth),
-    Key("acceptDefaults", "accept_defaults", "true or false",
+        max_values=MAX_ADVERTISED)] = ()
+    advertise_defaults: Annotated[bool, Key(
+        _BOOLEAN,
+        "Whether this node is an exit, which advertises the IPv6 default route ::/0. Its token must allow it.")] = False
+    accept_defaults: Annotated[bool, Key(
+        _BOOLEAN,
         "Whether to send IPv6 traffic to the internet through an exit of the mesh only. IPv4 still leaves directly.",
-        truth, each_mesh=True),
-    Key("importRoutes", "import_routes", _RULES,
-        f"Which routes of others to use. The first rule that contains a route decides. At most {MAX_RULES}.", rule,
-        many=MAX_RULES, each_mesh=True),
-    Key("exportRoutes", "export_routes", _RULES, "Which routes to advertise, by the same rules.", rule, many=MAX_RULES,
-        each_mesh=True),
-    Key("weight", "weight", f"a whole number from 1 to {MAX_WEIGHT}",
-        "This node's share of the traffic, relative to other bridges or exits for the same destination.",
-        whole(1, MAX_WEIGHT)),
-    Key("shards", "shards", f"a power of two from 1 to {MAX_SHARDS}",
+        each_mesh=True)] = False
+    import_routes: Annotated[tuple[PrefixRule, ...], Key(
+        _RULES, f"Which routes of others to use. The first rule that contains a route decides. At most {MAX_RULES}.",
+        max_values=MAX_RULES, each_mesh=True)] = ()
+    export_routes: Annotated[tuple[PrefixRule, ...], Key(
+        _RULES, "Which routes to advertise, by the same rules.", max_values=MAX_RULES, each_mesh=True)] = ()
+    weight: Annotated[int, Key(
+        _number(1, MAX_WEIGHT),
+        "This node's share of the traffic, relative to other bridges or exits for the same destination.")] = 1
+    shards: Annotated[int, Key(
+        ValueType(f"a power of two from 1 to {MAX_SHARDS}", power_of_two(MAX_SHARDS)),
         "Into how many parts to split a prefix that several exits advertise, so that one host uses several of them.",
-        power_of_two(MAX_SHARDS)),
-    Key("exitProbe", "exit_probe", "[IPv6 address]:port, or a list of them",
+    )] = 1
+    exit_probe: Annotated[tuple[PublicEndpoint, ...], Key(
+        ValueType("[IPv6 address]:port, or a list of them", target),
         f"Advertise what is behind this node only while one of these accepts TCP; at most {MAX_TARGETS}.",
-        target, many=MAX_TARGETS),
-    Key("dnsAddress", "dns_address", "a loopback or unique local IP address, or a list of them",
-        f"Where this node answers DNS queries; at most {MAX_TARGETS}. ::1 serves this host.", inside,
-        many=MAX_TARGETS),
-    Key("dnsPort", "dns_port", "a whole number from 0 to 65535",
-        "The UDP and TCP port for DNS. 0 takes any free one; 53 needs root or a capability.", whole(0, 65535)),
-    Key("dnsResolved", "dns_resolved", "true or false",
-        "Whether to make systemd-resolved ask this node for names in its meshes.", truth),
-    Key("dnsZone", "dns_zone", "a DNS name, such as internal",
-        "The zone of the names on this host. With internal, they look like NODE.MESH.internal.", zone),
-    Key("hostsFile", "hosts_file", "an absolute path, such as /etc/hosts",
-        "A file to keep the names of all members in, so that every program on this host can use them.", path,
-        default="none"),
-    Key("preUp", "pre_up", _COMMANDS, f"Commands to run before an interface is created; at most {MAX_COMMANDS}.", hook,
-        many=MAX_COMMANDS, each_mesh=True),
-    Key("postUp", "post_up", _COMMANDS, "Commands to run when the interface is up.", hook, many=MAX_COMMANDS,
-        each_mesh=True),
-    Key("preDown", "pre_down", _COMMANDS, "Commands to run before the interface is removed, for at most 3 seconds.",
-        hook, many=MAX_COMMANDS, each_mesh=True),
-    Key("postDown", "post_down", _COMMANDS, "Commands to run after that, for at most 3 seconds.", hook,
-        many=MAX_COMMANDS, each_mesh=True),
-    Key("hookTimeout", "hook_timeout", _duration(0.1, 300), "How long the commands of one hook may take in all.",
-        seconds(0.1, 300), unit="seconds"),
-    Key("metricsListen", "metrics_listen",
-        "a port, or an IP address and a port ([address]:port for IPv6, *:port for every address)",
+        max_values=MAX_TARGETS)] = ()
+
+    # Names.
+
+    dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(
+        ValueType("a loopback or unique local IP address, or a list of them", inside),
+        f"Where this node answers DNS queries; at most {MAX_TARGETS}. ::1 serves this host.",
+        max_values=MAX_TARGETS)] = ()
+    dns_port: Annotated[int, Key(
+        _number(0, 65535), "The UDP and TCP port for DNS. 0 takes any free one; 53 needs root or a capability.",
+    )] = 51753
+    dns_resolved: Annotated[bool, Key(
+        _BOOLEAN, "Whether to make systemd-resolved ask this node for names in its meshes.")] = True
+    dns_zone: Annotated[str, Key(
+        ValueType("a DNS name, such as internal", zone),
+        "The zone of the names on this host. With internal, they look like NODE.MESH.internal.")] = "smeg"
+    hosts_file: Annotated[str, Key(
+        ValueType("an absolute path, such as /etc/hosts", path),
+        "A file to keep the names of all members in, so that every program on this host can use them.",
+        default="none")] = ""
+
+    # Hooks.
+
+    pre_up: Annotated[tuple[Command, ...], Key(
+        _COMMANDS, f"Commands to run before an interface is created; at most {MAX_COMMANDS}.",
+        max_values=MAX_COMMANDS, each_mesh=True)] = ()
+    post_up: Annotated[tuple[Command, ...], Key(
+        _COMMANDS, "Commands to run when the interface is up.", max_values=MAX_COMMANDS, each_mesh=True)] = ()
+    pre_down: Annotated[tuple[Command, ...], Key(
+        _COMMANDS, "Commands to run before the interface is removed, for at most 3 seconds.",
+        max_values=MAX_COMMANDS, each_mesh=True)] = ()
+    post_down: Annotated[tuple[Command, ...], Key(
+        _COMMANDS, "Commands to run after that, for at most 3 seconds.", max_values=MAX_COMMANDS, each_mesh=True)] = ()
+    hook_timeout: Annotated[float, Key(
+        _duration(0.1, 300), "How long the commands of one hook may take in all.")] = 10.0
+
+    # Metrics and the log.
+
+    metrics_listen: Annotated[tuple[PublicEndpoint, ...], Key(
+        ValueType("a port, or an IP address and a port ([address]:port for IPv6, *:port for every address)", listen),
         "Where to serve metrics for Prometheus, at /metrics. A port alone means 127.0.0.1; 0 takes any free one.",
-        listen, many=1),
-    Key("logLevel", "log_level", "debug, info, warning or error", "The lowest level to log.",
-        one_of("debug", "info", "warning", "error")),
-    Key("logFormat", "log_format", "text or json", "The format of the log.", one_of("text", "json")),
-)  # fmt: skip
+        max_values=1)] = ()
+    log_level: Annotated[Literal["debug", "info", "warning", "error"], Key(
+        _choice("debug", "info", "warning", "error"), "The lowest level to log.")] = "info"
+    log_format: Annotated[Literal["text", "json"], Key(_choice("text", "json"), "The format of the log.")] = "text"
+# fmt: on
+
+
+KEYS: tuple[Key, ...] = tuple(replace(get_args(each.type)[1], field=each.name) for each in fields(FileConfig))
+
 
 MESHES = "meshes"
 """The key that contains settings for single meshes. Only the keys in `FOR_ONE_MESH` are allowed there."""
@@ -257,4 +327,4 @@ OF_OTHER_PROGRAMS: Mapping[str, str] = {
     "persistentkeepalive": "keepAliveWg",
     "port": "wireguardPort, or gossipPort",
 }
-"""Keys and options of wg-quick and Tailscale, in small letters without - and _, and the keys that do the same here."""
+"""Keys and options of wg-quick and Tailscale, in lower case without - and _, and the keys that do the same here."""

@@ -36,11 +36,13 @@ RENAMED: Mapping[str, str] = {
     "KeepAliveWg": "keepAliveWg",
 }
 """Keys whose value goes to another key."""
-EXIT = "this makes the node an exit, to which others may send their internet traffic; leave it out if it should be none"
-_ASKED_OTHERS = ("public", "dns")
+EXIT_WARNING = (
+    "this makes the node an exit, to which others may send their internet traffic; leave it out if that is not intended"
+)
+_EXTERNAL_DISCOVERY = ("public", "dns")
 """Values of `ipDiscovery` with which the predecessor asked an outside service."""
 _KEYS = {key.name: key for key in KEYS}
-_OURS_ALONE = {*_KEYS, MESHES} - {
+_NEW_KEYS = {*_KEYS, MESHES} - {
     "role", "publicEndpoint", "advertiseRoutes", "advertiseDefaults", "keepAliveWg", "logLevel", "heartBeatInterval",
     "ipDiscovery", "preUp", "postUp", "preDown", "postDown"
 }  # fmt: skip
@@ -48,7 +50,7 @@ _OURS_ALONE = {*_KEYS, MESHES} - {
 
 
 @dataclass(frozen=True, slots=True)
-class Became:
+class TranslatedKey:
     """The result for one key of the predecessor's file."""
 
     line: int
@@ -63,66 +65,72 @@ class Became:
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    keys: tuple[Became, ...]
+    keys: tuple[TranslatedKey, ...]
     text: str
     """The new file. Lines that only repeat a default of the node could be left out."""
 
 
-def is_predecessors(text: str) -> bool:
+def is_predecessor_file(text: str) -> bool:
     """Whether a file has keys that only the predecessor knew, and none that only this configuration knows."""
     try:
         names = {name for _, name, _ in _entries(_root(text))}
     except LocalError:
         return False
     old = {*NO_LONGER_USED, *RENAMED, BASE} - {"timeout"}
-    return bool(names & old) and not names & _OURS_ALONE
+    return bool(names & old) and not names & _NEW_KEYS
 
 
 def translate(text: str) -> Translation:
     """Translate the predecessor's file, key by key. Raises `LocalError` (`bad-configuration`)."""
-    said: dict[str, str] = {}
+    settings: dict[str, str] = {}
     rows = []
     for line, name, node in _entries(_root(text)):
-        row = _became(line, name, node)
+        row = _translate_key(line, name, node)
         target = row.now.partition(":")[0]
-        if target and target in said:
-            row = Became(line, name, row.value, "", f"{target} is already set")
+        if target and target in settings:
+            row = TranslatedKey(line, name, row.value, "", f"{target} is already set")
         elif target:
-            said[target] = row.now
+            settings[target] = row.now
         rows.append(row)
-    order = {key.name: place for place, key in enumerate(KEYS)}
-    lines = [said[name] for name in sorted(said, key=lambda name: order[name])]
+    order = {key.name: index for index, key in enumerate(KEYS)}
+    lines = [settings[name] for name in sorted(settings, key=lambda name: order[name])]
     return Translation(tuple(rows), "".join(f"{line}\n" for line in lines))
 
 
-def _became(line: int, name: str, node: Node) -> Became:
+def _translate_key(line: int, name: str, node: Node) -> TranslatedKey:
     value = _shown(node)
     if name == "stubWg":
         now = "backend: dry-run" if _is(node, "true") else ""
-        return Became(line, name, value, now, "" if now else "interfaces are made unless `backend: dry-run` is set")
-    if name == "ipDiscovery" and _is(node, *_ASKED_OTHERS):
-        return Became(
-            line, name, value, "ipDiscovery: peers", "other peers tell a node its address, not an outside service"
+        return TranslatedKey(
+            line, name, value, now, "" if now else "interfaces are made unless `backend: dry-run` is set"
+        )
+    if name == "ipDiscovery" and _is(node, *_EXTERNAL_DISCOVERY):
+        return TranslatedKey(
+            line,
+            name,
+            value,
+            "ipDiscovery: peers",
+            "a node learns its address from other peers, not an outside service",
         )
     target = RENAMED.get(name, name)
     key = _KEYS.get(target)
     if key is None:
         why = NO_LONGER_USED.get(name, "unknown, also to the predecessor")
-        return Became(line, name, value, "", why)
+        return TranslatedKey(line, name, value, "", why)
     try:
         now = value_text(_checked(key, node))
     except ValueError as error:
-        return Became(line, name, value, "", f"{target} {error}; expected {key.expected}")
+        return TranslatedKey(line, name, value, "", f"{target} {error}; expected {key.type.expected}")
     if target == "advertiseDefaults" and now == "true":
-        return Became(line, name, value, f"{target}: {now}", EXIT)
-    return Became(line, name, value, f"{target}: {now}", "" if target == name else f"now called {target}")
+        return TranslatedKey(line, name, value, f"{target}: {now}", EXIT_WARNING)
+    return TranslatedKey(line, name, value, f"{target}: {now}", "" if target == name else f"now called {target}")
 
 
 def _checked(key: Key, node: Node) -> Any:
     """The value in the form that this configuration uses. Raises `ValueError`."""
-    if isinstance(node, SequenceNode) and key.many:
-        return tuple(key.check(_text(one)) for one in node.value)
-    return key.check(_text(node))
+    if isinstance(node, SequenceNode) and key.max_values:
+        return tuple(key.type.check(_text(item)) for item in node.value)
+    return key.type.check(_text(node))
 
 
 def _is(node: Node, *words: str) -> bool:
@@ -148,8 +156,8 @@ def _root(text: str) -> MappingNode | None:
 
     node = compose(with_usual_blanks(text), MAX_TEXT, wrong)
     if mistakes or (node is not None and not isinstance(node, MappingNode)):
-        words = "; ".join(mistakes) or "the file is not a mapping"
-        raise LocalError("bad-configuration", words, "use YAML with one `key: value` per line")
+        problem = "; ".join(mistakes) or "the file is not a mapping"
+        raise LocalError("bad-configuration", problem, "use YAML with one `key: value` per line")
     return node if isinstance(node, MappingNode) else None
 
 

@@ -20,19 +20,20 @@ _SYNTAX = 'YAML; a value that contains [ ] * & # or ends in : needs "quotes"'
 _MESHES = "a mapping: a mesh's name or id, then its own keys"
 
 
-class Table:
+class _AllowedKeys:
     """The keys that are allowed in one mapping."""
 
     def __init__(self, keys: Iterable[Key], *other: str) -> None:
         self.keys = {key.name: key for key in keys}
-        self.near = {re.sub("[-_]", "", name).lower(): name for name in (*self.keys, *other)}
+        self.normalised = {re.sub("[-_]", "", name).lower(): name for name in (*self.keys, *other)}
+        """The names by their form in lower case without - and _."""
 
 
-_ALL = Table(KEYS, MESHES, *NO_LONGER_USED)
-_OF_ONE_MESH = Table(FOR_ONE_MESH)
+_ALL = _AllowedKeys(KEYS, MESHES, *NO_LONGER_USED)
+_OF_ONE_MESH = _AllowedKeys(FOR_ONE_MESH)
 
 
-class Reading(YamlReader):
+class ParsedFile(YamlReader):
     """The result of reading one text: `values` by field of `Config`, the same for each mesh in `meshes`, and `mistakes`
     with their lines."""
 
@@ -47,22 +48,24 @@ class Reading(YamlReader):
         self._suggestions = _SUGGESTIONS
         root = self._root(MAX_TEXT, _SYNTAX)
         if root is not None:
-            self.lines = self._mapping(root, "", _ALL, self.values)
+            self.lines = self._read_mapping(root, "", _ALL, self.values)
 
-    def _mapping(self, node: MappingNode, within: str, table: Table, values: dict[str, Any]) -> dict[str, int]:
-        """Read the keys of a mapping. In reports, `within` stands before their names. Returns their lines."""
-        entries = self._entries(node, within.rstrip(".") or "file", "")
-        for name, (line, one) in entries.items():
+    def _read_mapping(
+        self, node: MappingNode, prefix: str, table: _AllowedKeys, values: dict[str, Any]
+    ) -> dict[str, int]:
+        """Read the keys of a mapping. In reports, `prefix` stands before their names. Returns their lines."""
+        entries = self._entries(node, prefix.rstrip(".") or "file", "")
+        for name, (line, item) in entries.items():
             key = table.keys.get(name)
             if key is not None:
-                self._key(key, within + name, one, values)
+                self._read_key(key, prefix + name, item, values)
             elif name == MESHES and table is _ALL:
-                self._meshes(one)
+                self._read_meshes(item)
             else:
-                self._unknown(line, name, one, within, table)
+                self._report_unknown(line, name, item, prefix, table)
         return {name: line for name, (line, _) in entries.items()}
 
-    def _meshes(self, node: Node) -> None:
+    def _read_meshes(self, node: Node) -> None:
         if not isinstance(node, MappingNode):
             if not is_empty(node):
                 self._no_mapping(node, MESHES, _MESHES)
@@ -70,60 +73,60 @@ class Reading(YamlReader):
         if len(node.value) > MAX_MESHES:
             self.wrong(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
             return
-        for written, (line, one) in self._entries(node, MESHES, _MESHES).items():
-            place = f"{MESHES}.{plain(written)}"
+        for written, (line, item) in self._entries(node, MESHES, _MESHES).items():
+            path = f"{MESHES}.{plain(written)}"
             try:
                 name = label(written)
             except ValueError as error:
-                self.wrong(line, place, str(error), "a mesh's name or id")
+                self.wrong(line, path, str(error), "a mesh's name or id")
                 continue
             if name in self.mesh_lines:
-                self.wrong(line, place, f"is set twice; the first is on line {self.mesh_lines[name]}", "each mesh once")
+                self.wrong(line, path, f"is set twice; the first is on line {self.mesh_lines[name]}", "each mesh once")
                 continue
             self.mesh_lines[name] = line
-            if isinstance(one, MappingNode):
-                self._mapping(one, f"{place}.", _OF_ONE_MESH, self.meshes.setdefault(name, {}))
-            elif not is_empty(one):
+            if isinstance(item, MappingNode):
+                self._read_mapping(item, f"{path}.", _OF_ONE_MESH, self.meshes.setdefault(name, {}))
+            elif not is_empty(item):
                 words = ", ".join(key.name for key in FOR_ONE_MESH)
-                self._no_mapping(one, place, f"a mapping of some of {words}")
+                self._no_mapping(item, path, f"a mapping of some of {words}")
 
-    def _key(self, key: Key, place: str, node: Node, values: dict[str, Any]) -> None:
-        if not key.many:
-            values.update((key.field, value) for value in self._value(node, place, key.expected, key.check))
+    def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
+        if not key.max_values:
+            values.update((key.field, value) for value in self._value(node, path, key.type.expected, key.type.check))
             return
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if isinstance(node, ScalarNode) and node.value.strip().lower() == "none" and key.may_be_none:
             nodes = []
-        found = [value for one in nodes for value in self._value(one, place, key.expected, key.check)]
+        found = [value for item in nodes for value in self._value(item, path, key.type.expected, key.type.check)]
         different = len(set(found))
-        if len(found) > key.many or different < len(found):
-            what = f"has {len(found)} values, {different} of them different"
-            self.wrong(line_of(node), place, what, f"at most {key.many} different ones")
+        if len(found) > key.max_values or different < len(found):
+            mistake = f"has {len(found)} values, {different} of them different"
+            self.wrong(line_of(node), path, mistake, f"at most {key.max_values} different ones")
         values[key.field] = tuple(found)
 
-    def _unknown(self, line: int, name: str, value: Node, within: str, table: Table) -> None:
+    def _report_unknown(self, line: int, name: str, value: Node, prefix: str, table: _AllowedKeys) -> None:
         if name in NO_LONGER_USED:
-            self.mistakes.append((line, f"{within}{name}: no longer used: {NO_LONGER_USED[name]}"))
+            self.mistakes.append((line, f"{prefix}{name}: no longer used: {NO_LONGER_USED[name]}"))
             return
-        expected = f"one of {', '.join(table.keys)}" if within else "a key that `smeg-cli manual configuration` lists"
+        expected = f"one of {', '.join(table.keys)}" if prefix else "a key that `smeg-cli manual configuration` lists"
         self._suggestions -= 1
-        if self._suggestions >= 0 and (meant := _meant(name, value, table)):
-            expected = f"a key of the configuration (did you mean {meant}?)"
-        self.wrong(line, within + plain(name), "is not a key", expected)
+        if self._suggestions >= 0 and (suggestion := _suggestion(name, value, table)):
+            expected = f"a key of the configuration (did you mean {suggestion}?)"
+        self.wrong(line, prefix + plain(name), "is not a key", expected)
 
 
-def _meant(name: str, value: Node, table: Table) -> str:
+def _suggestion(name: str, value: Node, table: _AllowedKeys) -> str:
     """The key that was probably meant by an unknown one. Empty if it resembles none."""
-    spelt = re.sub("[-_]", "", name[:64]).lower()
-    other = OF_OTHER_PROGRAMS.get(spelt, "")
+    bare = re.sub("[-_]", "", name[:64]).lower()
+    other = OF_OTHER_PROGRAMS.get(bare, "")
     # `advertise-routes: true` means advertiseRoutes. With a network as its value, it is an option of other programs,
     # which is called advertise here.
-    is_truth = isinstance(value, ScalarNode) and value.value.lower() in ("true", "false")
-    if other.partition(" ")[0].rstrip(",") in table.keys and not (is_truth and spelt in table.near):
+    is_boolean = isinstance(value, ScalarNode) and value.value.lower() in ("true", "false")
+    if other.partition(" ")[0].rstrip(",") in table.keys and not (is_boolean and bare in table.normalised):
         return other
-    near = get_close_matches(spelt, table.near, 1)
-    return table.near[near[0]] if near else ""
+    near = get_close_matches(bare, table.normalised, 1)
+    return table.normalised[near[0]] if near else ""
 
 
-def read(text: str) -> Reading:
-    return read_as_meant(text, Reading)
+def read(text: str) -> ParsedFile:
+    return read_as_meant(text, ParsedFile)

@@ -25,19 +25,19 @@ class Change:
     restart: tuple[str, ...]
     """Keys whose new values take effect only after a restart."""
 
-    def changes(self, *names: str) -> bool:
+    def affects(self, *names: str) -> bool:
         """Whether any of these keys gets a new value now."""
         return not set(names).isdisjoint(self.at_once)
 
 
-def compare(running: Config, read: Config) -> Change:
-    """`running` is the daemon's present configuration, `read` is the one in its file."""
-    waiting = {key.field: key.name for key in KEYS if key.restart}
+def compare(running: Config, wanted: Config) -> Change:
+    """`running` is the daemon's present configuration, `wanted` is the one in its file."""
+    need_restart = {key.field: key.name for key in KEYS if key.restart}
     names = {**{key.field: key.name for key in KEYS}, MESHES: MESHES, EXIT: EXIT, SHARED: SHARED}
-    differ = [each.name for each in fields(Config) if getattr(running, each.name) != getattr(read, each.name)]
-    effective = replace(read, **{name: getattr(running, name) for name in waiting})
+    differ = [each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)]
+    effective = replace(wanted, **{name: getattr(running, name) for name in need_restart})
     return Change(
         effective,
-        tuple(sorted(names[name] for name in differ if name not in waiting)),
-        tuple(sorted(waiting[name] for name in differ if name in waiting)),
+        tuple(sorted(names[name] for name in differ if name not in need_restart)),
+        tuple(sorted(need_restart[name] for name in differ if name in need_restart)),
     )

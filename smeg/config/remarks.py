@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from ipaddress import ip_address
 
 from smeg.config.keys import MESHES
-from smeg.config.predecessor import EXIT
+from smeg.config.predecessor import EXIT_WARNING
 from smeg.config.reading import read
 from smeg.model.mesh_settings import without_mesh
 
@@ -15,22 +15,22 @@ from smeg.model.mesh_settings import without_mesh
 def remarks(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
     """Returns one line for each remark, with the name of the file and the line number. `meshes` are the names of this
     node's meshes by id, or None if they are not known."""
-    reading = read(text)
+    parsed = read(text)
     found = []
-    for place in reading.values.get("metrics_listen", ()):
-        if ip_address(place.host).is_unspecified:
-            words = "metricsListen: every address of this host serves the metrics to anyone who can reach it"
-            found.append((reading.lines["metricsListen"], words))
-    if reading.values.get("advertise_defaults"):
-        found.append((reading.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT}"))
-    if reading.values.get("metered") and reading.values.get("role") == "peer":
-        found.append((reading.lines["role"], "role: has no effect, because a node with `metered: true` is a client"))
-    for name in without_mesh(reading.meshes, meshes) if meshes is not None else ():
-        words = f"{MESHES}.{name}: this node is in no mesh with this name or id{_near(name, meshes or {})}"
-        found.append((reading.mesh_lines[name], f"{words}; the settings will apply if it joins one"))
-    return [f"{source}:{line}: {words}" for line, words in sorted(found)]
+    for endpoint in parsed.values.get("metrics_listen", ()):
+        if ip_address(endpoint.host).is_unspecified:
+            remark = "metricsListen: every address of this host serves the metrics to anyone who can reach it"
+            found.append((parsed.lines["metricsListen"], remark))
+    if parsed.values.get("advertise_defaults"):
+        found.append((parsed.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT_WARNING}"))
+    if parsed.values.get("metered") and parsed.values.get("role") == "peer":
+        found.append((parsed.lines["role"], "role: has no effect, because a node with `metered: true` is a client"))
+    for name in without_mesh(parsed.meshes, meshes) if meshes is not None else ():
+        remark = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes or {})}"
+        found.append((parsed.mesh_lines[name], f"{remark}; the settings will apply if it joins one"))
+    return [f"{source}:{line}: {remark}" for line, remark in sorted(found)]
 
 
-def _near(name: str, meshes: Mapping[str, str]) -> str:
+def _did_you_mean(name: str, meshes: Mapping[str, str]) -> str:
     near = get_close_matches(name, meshes.values(), 1)
     return f" (did you mean {near[0]}?)" if near else ""

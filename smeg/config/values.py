@@ -26,8 +26,12 @@ MAX_SOCKET_PATH = 107
 _EMPTY = "is empty (leave the line out to keep the default)"
 _UNIQUE_LOCAL = IPv6Network("fc00::/7")
 _GROUP = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")
-_TAKEN_ZONES = {"local": "which is for mDNS", "localhost": "which is for this host", "arpa": "which is for addresses"}
-_HOMES = ".home.arpa"
+_RESERVED_ZONES = {
+    "local": "which is for mDNS",
+    "localhost": "which is for this host",
+    "arpa": "which is for addresses",
+}
+_HOME_ZONE = ".home.arpa"
 """The one zone in `arpa` that is for names: those of a home network (RFC 8375)."""
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _ENDPOINT = re.compile(r"\[(?P<v6>[^\[\]]*)\](:(?P<port6>[0-9]{1,5}))?|(?P<host>[^:\[\]]+)(:(?P<port>[0-9]{1,5}))?")
@@ -67,8 +71,8 @@ def host_and_port(text: str) -> PublicEndpoint:
     found = _ENDPOINT.fullmatch(text)
     if found is None:
         scheme, slashes, rest = text.partition("://")
-        meant = f" (write it without {scheme}://)" if slashes and rest else ""
-        raise ValueError(f"{shown(text)} is not an endpoint{meant}")
+        suggestion = f" (write it without {scheme}://)" if slashes and rest else ""
+        raise ValueError(f"{shown(text)} is not an endpoint{suggestion}")
     port = found["port6"] or found["port"]
     if port is not None and not 1 <= int(port) <= 65535:
         raise ValueError(f"{shown(text)} has a port out of range")
@@ -97,13 +101,13 @@ def address(text: str) -> IPv4Address | IPv6Address:
     try:
         found = ip_address(bare)
     except ValueError:
-        raise ValueError(f"{shown(text)} is not an IP address{_meant_address(bare)}") from None
+        raise ValueError(f"{shown(text)} is not an IP address{_address_suggestion(bare)}") from None
     if isinstance(found, IPv6Address) and found.scope_id is not None and not found.is_link_local:
         raise ValueError(f"{shown(text)} has the zone %{found.scope_id}, which only this host knows (leave it out)")
     return found
 
 
-def _meant_address(text: str) -> str:
+def _address_suggestion(text: str) -> str:
     """A hint at the address that the user probably meant, if there is one."""
     if re.fullmatch(r"[0-9]{1,3}(\.[0-9]{1,3}){3}", text) and all(int(part) < 256 for part in text.split(".")):
         decimal = ".".join(str(int(part)) for part in text.split("."))
@@ -119,7 +123,7 @@ def _meant_address(text: str) -> str:
 Check = Callable[[object], object]
 
 
-def _kind(value: object) -> str:
+def _describe(value: object) -> str:
     match value:
         case None:
             return _EMPTY
@@ -133,11 +137,11 @@ def _kind(value: object) -> str:
 
 def text_line(value: object) -> str:
     if not isinstance(value, str):
-        raise ValueError(_kind(value))
+        raise ValueError(_describe(value))
     if not value.strip():
         raise ValueError(_EMPTY)
-    if words := odd(value):
-        raise ValueError(words)
+    if mistake := odd(value):
+        raise ValueError(mistake)
     return value
 
 
@@ -177,8 +181,8 @@ def zone(value: object) -> str:
     """A DNS zone that this host may answer for, without dots at its ends."""
     text = text_line(value).strip(".")
     found = ".".join(dns_labels.label(each) for each in text.split("."))
-    why = _TAKEN_ZONES.get(found.rpartition(".")[2])
-    if why and not f".{found}".endswith(_HOMES):
+    why = _RESERVED_ZONES.get(found.rpartition(".")[2])
+    if why and not f".{found}".endswith(_HOME_ZONE):
         raise ValueError(f"is {shown(text)}, {why}")
     return found
 
@@ -240,8 +244,7 @@ def prefix(text: str) -> IPv6Network:
     except ValueError:
         if _is_ipv4(text):
             raise ValueError(f"is {shown(text)}, which is an IPv4 network (`smeg-cli share` offers these)") from None
-        meant = _around(text)
-        raise ValueError(f"is {shown(text)}" + (f" (did you mean {meant}?)" if meant else "")) from None
+        raise ValueError(f"is {shown(text)}{_prefix_suggestion(text)}") from None
 
 
 def granted_prefix(text: str) -> IPv4Network | IPv6Network:
@@ -251,18 +254,17 @@ def granted_prefix(text: str) -> IPv4Network | IPv6Network:
     try:
         return IPv4Network(text)
     except ValueError:
-        meant = _around(text)
-        raise ValueError(f"is {shown(text)}" + (f" (did you mean {meant}?)" if meant else "")) from None
+        raise ValueError(f"is {shown(text)}{_prefix_suggestion(text)}") from None
 
 
 def _is_ipv4(text: str) -> bool:
     return re.fullmatch(r"[0-9.]+/[0-9]+", text) is not None
 
 
-def _around(text: str) -> str:
-    """The prefix that was probably meant, if the text has an address within it. Otherwise empty."""
+def _prefix_suggestion(text: str) -> str:
+    """A hint at the prefix that the user probably meant, if the text has an address within it."""
     try:
-        return str(ip_network(text, strict=False))
+        return f" (did you mean {ip_network(text, strict=False)}?)"
     except ValueError:
         return ""
 
@@ -277,7 +279,7 @@ def rule(value: object) -> PrefixRule:
 
 def target(value: object) -> PublicEndpoint:
     """The endpoint that a probe dials: an IPv6 address and a port."""
-    found = _literal(public_endpoint(word(value)), value)
+    found = _with_address_and_port(public_endpoint(word(value)), value)
     if ":" not in found.host:
         raise ValueError(f"is {shown(value)}, which is not an IPv6 address")
     return found
@@ -292,10 +294,10 @@ def listen(value: object) -> PublicEndpoint:
             raise ValueError(f"is out of range, {shown(value)}")
         return PublicEndpoint("127.0.0.1", value)
     text = word(value)
-    return _literal(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
+    return _with_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
 
 
-def _literal(found: PublicEndpoint, value: object) -> PublicEndpoint:
+def _with_address_and_port(found: PublicEndpoint, value: object) -> PublicEndpoint:
     """Check that an endpoint has a port, and an address instead of a name."""
     if not _is_address(found.host):
         raise ValueError(f"is {shown(value)}, which is not an IP address")
@@ -324,7 +326,7 @@ def power_of_two(high: int) -> Check:
 def truth(value: object) -> bool:
     value = _read(value, notation.truth)
     if not isinstance(value, bool):
-        raise ValueError(_kind(value))
+        raise ValueError(_describe(value))
     return value
 
 
@@ -341,7 +343,7 @@ def whole(low: int, high: int, read: Callable[[str], float] = notation.whole) ->
         if isinstance(value, float) and value.is_integer():
             value = int(value)
         if isinstance(value, bool) or not isinstance(value, int):
-            raise ValueError(_kind(value))
+            raise ValueError(_describe(value))
         if not low <= value <= high:
             raise ValueError(f"is out of range, {shown(value)}")
         return value
@@ -355,7 +357,7 @@ def seconds(low: float, high: float) -> Check:
     def check(value: object) -> float:
         value = _read(value, notation.seconds)
         if isinstance(value, bool) or not isinstance(value, int | float):
-            raise ValueError(_kind(value))
+            raise ValueError(_describe(value))
         if not low <= value <= high:
             raise ValueError(f"is out of range, {shown(value)}")
         return float(value)
@@ -363,11 +365,11 @@ def seconds(low: float, high: float) -> Check:
     return check
 
 
-def one_of(*words: str) -> Check:
+def one_of(*choices: str) -> Check:
     def check(value: object) -> str:
         text = word(value)
-        if text.lower() not in words:
-            near = get_close_matches(text.lower(), words, 1)
+        if text.lower() not in choices:
+            near = get_close_matches(text.lower(), choices, 1)
             raise ValueError(f"is {shown(text)}" + (f" (did you mean {near[0]}?)" if near else ""))
         return text.lower()
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from smeg.config.configuration import Config, default_text
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MESHES, Key
-from smeg.config.reading import Reading
+from smeg.config.reading import ParsedFile
 
 _WIDTH = 100
 _PLAIN = re.compile(r"[a-z][a-z-]*|/[A-Za-z0-9_./-]+")
@@ -33,7 +33,7 @@ def value_text(value: Any) -> str:
         case tuple() if len(value) == 1:
             return value_text(value[0])
         case tuple():
-            return f"[{', '.join(value_text(one) for one in value)}]"
+            return f"[{', '.join(value_text(item) for item in value)}]"
         case _:
             text = str(value)
             plain = isinstance(value, str | PurePath) and _PLAIN.fullmatch(text) and text not in _NOT_TEXT
@@ -48,7 +48,7 @@ def commented(config: Config) -> str:
         "# The configuration of smeg-node. Every line shows a default. To change one, remove the # before it\n"
         "# and edit the value. `smeg-cli config check FILE` finds mistakes.\n"
     ]
-    parts += [_key(key, config) for key in KEYS]
+    parts += [_commented_key(key, config) for key in KEYS]
     names = ", ".join(key.name for key in FOR_ONE_MESH)
     parts.append(
         f"{_comment(f'Different values for single meshes, by name or id. It can contain {names}.')}#{MESHES}: {{}}\n"
@@ -56,10 +56,10 @@ def commented(config: Config) -> str:
     return "\n".join(parts)
 
 
-def _key(key: Key, config: Config) -> str:
-    unit = f", in {key.unit}" if key.unit else ""
-    about = f"Value: {key.expected}{unit}. Default: {default_text(key)}."
-    return f"{_comment(key.meaning)}{_comment(about)}#{key.name}: {value_text(getattr(config, key.field))}\n"
+def _commented_key(key: Key, config: Config) -> str:
+    unit = f", in {key.type.unit}" if key.type.unit else ""
+    details = f"Value: {key.type.expected}{unit}. Default: {default_text(key)}."
+    return f"{_comment(key.meaning)}{_comment(details)}#{key.name}: {value_text(getattr(config, key.field))}\n"
 
 
 def _comment(text: str) -> str:
@@ -70,11 +70,11 @@ def with_keys(text: str, values: Mapping[str, Any]) -> str:
     """Replace the values of some keys in the text of a file. Each of these keys must take one line. Everything else
     stays as it was."""
     lines = text.splitlines()
-    at = Reading(text).lines
+    line_numbers = ParsedFile(text).lines
     for name, value in values.items():
         line = f"{name}: {value_text(value)}"
-        if name in at:
-            lines[at[name] - 1] = line
+        if name in line_numbers:
+            lines[line_numbers[name] - 1] = line
         else:
             lines.append(line)
     return "\n".join([*lines, ""])

@@ -10,11 +10,11 @@ from collections.abc import Callable, Sequence
 
 BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
 """The line breaks of YAML 1.1."""
-_UNSEEN = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
+_INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
-_ODD = re.compile(
+_UNUSUAL_BLANK = re.compile(
     rf"""(?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
-    | (?P<blank>[{_BLANKS}]) | (?P<unseen>[{_UNSEEN}])""",
+    | (?P<blank>[{_BLANKS}]) | (?P<unseen>[{_INVISIBLE}])""",
     re.MULTILINE | re.VERBOSE,
 )
 _LINE = re.compile(
@@ -42,15 +42,15 @@ def with_usual_blanks(text: str) -> str:
             return found["indent"].replace("\t", " ") if is_json else found["indent"]
         return found["quoted"] or (" " if found["blank"] else "")
 
-    return _ODD.sub(usual, text)
+    return _UNUSUAL_BLANK.sub(usual, text)
 
 
 def cause(text: str, first: int, last: int) -> tuple[int, Cause] | None:
     """Find the last line from `first` to `last`, counted from 0, that YAML understands differently than people do."""
     lines = BREAK.split(text)
-    for place in range(min(last, len(lines) - 1), first - 1, -1):
-        if found := _cause(lines[place]):
-            return place, found
+    for index in range(min(last, len(lines) - 1), first - 1, -1):
+        if found := _cause(lines[index]):
+            return index, found
     return None
 
 

@@ -13,9 +13,9 @@ from smeg.decoding import UNDECODED, straight, undecoded
 from smeg.notation import shown
 
 ONE_A_LINE = "one `key: value` per line"
-_DEEPEST = 100
+_MAX_DEPTH = 100
 """brackets that may be open. The time that the parser takes grows with the square of their number."""
-Wrong = Callable[[int, str, str], None]
+ReportMistake = Callable[[int, str, str], None]
 """Takes the line, the mistake, and what was expected instead. The last is empty if valid YAML was expected."""
 _SCALARS = frozenset(
     f"tag:yaml.org,2002:{kind}" for kind in ("bool", "int", "float", "str", "timestamp", "value", "merge")
@@ -31,29 +31,29 @@ class _Loader(yaml.SafeLoader):
         super().check_printable(UNDECODED.sub("?", data))
 
 
-def compose(text: str, most: int, wrong: Wrong) -> Node | None:
-    """The document as nodes, or None if it is empty, has more than `most` characters, or cannot be read."""
-    if len(text) > most:
-        wrong(1, f"has {len(text)} characters", f"at most {most}")
+def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
+    """The document as nodes, or None if it is empty, has more than `max_length` characters, or cannot be read."""
+    if len(text) > max_length:
+        report(1, f"has {len(text)} characters", f"at most {max_length}")
         return None
-    if (place := _too_deep(text)) is not None:
-        wrong(1 + len(BREAK.findall(text[:place])), "is nested too deeply", ONE_A_LINE)
+    if (index := _too_deep(text)) is not None:
+        report(1 + len(BREAK.findall(text[:index])), "is nested too deeply", ONE_A_LINE)
         return None
     try:
         loader = _Loader(text)
     except yaml.reader.ReaderError as error:
         line = 1 + len(BREAK.findall(text[: error.position]))
-        wrong(line, f"contains the control character U+{ord(text[error.position]):04X}", "text")
+        report(line, f"contains the control character U+{ord(text[error.position]):04X}", "text")
         return None
     try:
         node: Node | None = loader.get_single_node()
     except yaml.MarkedYAMLError as error:
-        _explain(text, error, loader.line, wrong)
+        _explain(text, error, loader.line, report)
     except (ValueError, OverflowError) as error:
         # The scanner itself fails on some text, such as an escape beyond Unicode, or a version with a thousand digits.
-        wrong(loader.line + 1, f"cannot be read: {error}", "")
+        report(loader.line + 1, f"cannot be read: {error}", "")
     except RecursionError:
-        wrong(loader.line + 1, "is nested too deeply", ONE_A_LINE)
+        report(loader.line + 1, "is nested too deeply", ONE_A_LINE)
     else:
         return node
     finally:
@@ -62,25 +62,25 @@ def compose(text: str, most: int, wrong: Wrong) -> Node | None:
 
 
 def _too_deep(text: str) -> int | None:
-    """Where more than `_DEEPEST` brackets are open. None if that is nowhere."""
+    """Where more than `_MAX_DEPTH` brackets are open. None if that is nowhere."""
     depth = 0
     for bracket in re.finditer(r"[\[\]{}]", text):
         depth = max(0, depth + (1 if bracket[0] in "[{" else -1))
-        if depth > _DEEPEST:
+        if depth > _MAX_DEPTH:
             return bracket.start()
     return None
 
 
-def _explain(text: str, error: yaml.MarkedYAMLError, line: int, wrong: Wrong) -> None:
+def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMistake) -> None:
     """Report the line that a person has to change, if it can be found. Otherwise report the parser's own words."""
     last = error.problem_mark.line if error.problem_mark else line
     first = error.context_mark.line if error.context_mark else last
     found = cause(text, min(first, last), last)
     if found is not None:
-        place, (what, instead) = found
-        wrong(place + 1, what, instead)
+        index, (what, instead) = found
+        report(index + 1, what, instead)
     else:
-        wrong(last + 1, " ".join(f"{error.context or ''} {error.problem or ''}".split()), "")
+        report(last + 1, " ".join(f"{error.context or ''} {error.problem or ''}".split()), "")
 
 
 def no_mapping(text: str, node: Node, expected: str) -> tuple[int, str, str]:
@@ -89,8 +89,8 @@ def no_mapping(text: str, node: Node, expected: str) -> tuple[int, str, str]:
     found = cause(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
     if found is None:
         return line_of(node), f"is {shape(node)}", expected
-    place, (what, instead) = found
-    return place + 1, what, instead
+    index, (what, instead) = found
+    return index + 1, what, instead
 
 
 def scalar(node: ScalarNode) -> str | None:
@@ -98,15 +98,15 @@ def scalar(node: ScalarNode) -> str | None:
     if is_empty(node):
         return None
     if node.tag not in _SCALARS:
-        said = f"{node.tag.removeprefix('tag:yaml.org,2002:')} {node.value}".strip()
-        raise ValueError(f"is {shown(said)}, whose ! has a special meaning in YAML (put quotes around it)")
+        tagged = f"{node.tag.removeprefix('tag:yaml.org,2002:')} {node.value}".strip()
+        raise ValueError(f"is {shown(tagged)}, whose ! has a special meaning in YAML (put quotes around it)")
     text = str(node.value)
     bare = straight(text)
     if node.style is None and len(text) > 1 and bare != text and bare[0] == bare[-1] and bare[0] in "'\"":
         # The text is in typographic quotes, which mean nothing to YAML.
         text = text[1:-1]
-    if words := undecoded(text):
-        raise ValueError(words)
+    if mistake := undecoded(text):
+        raise ValueError(mistake)
     return text
 
 

@@ -30,10 +30,10 @@ class YamlReader:
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
         self.mistakes.append((min(line, self._last), f"{place}: {what}; {instead}"))
 
-    def _root(self, most: int, syntax: str) -> MappingNode | None:
-        """The whole file as a mapping. None if it is empty or wrong. It may have at most `most` characters. `syntax`
-        says what is expected where the text is no YAML."""
-        node = compose(self._text, most, lambda line, what, hint: self.wrong(line, "file", what, hint or syntax))
+    def _root(self, max_length: int, syntax: str) -> MappingNode | None:
+        """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the
+        text is not YAML."""
+        node = compose(self._text, max_length, lambda line, what, hint: self.wrong(line, "file", what, hint or syntax))
         match node:
             case MappingNode():
                 return node

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.keys import KEYS, NO_LONGER_USED
-from smeg.config.predecessor import RENAMED, is_predecessors, translate
+from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listen, route, rule
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
@@ -68,7 +68,7 @@ def test_it_has_every_key_with_its_meaning_unit_and_default() -> None:
     for key in KEYS:
         assert f"#{key.name}: " in text
         assert key.meaning in text
-        assert not key.unit or f"{key.expected}, in {key.unit}." in text
+        assert not key.type.unit or f"{key.type.expected}, in {key.type.unit}." in text
 
 
 texts = st.text(st.characters(categories=["L", "N", "P", "S", "Zs"]), min_size=1, max_size=12).filter(str.isprintable)
@@ -153,10 +153,10 @@ def test_no_key_of_the_predecessor_goes_without_a_word(key: str) -> None:
 
 
 def test_a_file_of_this_configuration_is_not_taken_for_the_predecessors() -> None:
-    assert not is_predecessors("gossipPort: 1\ngRPCPort: 2")
-    assert not is_predecessors("role: peer\npublicEndpoint: a")
-    assert not is_predecessors("")
-    assert is_predecessors("stubWg: true")
+    assert not is_predecessor_file("gossipPort: 1\ngRPCPort: 2")
+    assert not is_predecessor_file("role: peer\npublicEndpoint: a")
+    assert not is_predecessor_file("")
+    assert is_predecessor_file("stubWg: true")
 
 
 def test_stub_interfaces_are_a_dry_run_now() -> None:

@@ -19,7 +19,6 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.config.configuration import KEYS, Config, defaults, parse
-from smeg.config.keys import NEEDS_RESTART
 from smeg.config.reloading import compare
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
@@ -31,6 +30,7 @@ from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
 
 DOCS = Path(__file__).parents[2] / "docs"
 BASE = defaults("node", True, {})
+NEEDS_RESTART = {key.name for key in KEYS if key.restart}
 
 
 # When each key takes effect.
