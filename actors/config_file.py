@@ -51,13 +51,13 @@ class ConfigFile:
         """`state_dir` overrides the value in the file."""
         self._file = named
         self._state_dir = state_dir
-        self._usual = config_files(os.geteuid() == 0, os.environ)
+        self._default_files = config_files(os.geteuid() == 0, os.environ)
 
     def read(self) -> Config:
         """The configuration from the file, or the defaults if there is none. Raises `LocalError`."""
         # Once a file was read, it is an error if it is missing. A deleted file must not bring the defaults back.
         if self._file is None:
-            self._file = next(filter(os.path.exists, self._usual), None)
+            self._file = next(filter(os.path.exists, self._default_files), None)
         config = read_config(self._file, self._state_dir)
         return replace(config, exit=read_switch(config.state_dir), shared=read_shared(config.state_dir))
 
@@ -65,13 +65,13 @@ class ConfigFile:
         """The configuration from the file. Raises `LocalError`, also if there is still no file (`no-configuration`)."""
         config = self.read()
         if self._file is None:
-            usual = self._usual[0]
-            hint = f"write one with `smeg-cli config init --output {usual}`, then `smeg-cli reload`"
-            raise LocalError("no-configuration", f"there is no configuration file: {usual} does not exist", hint)
+            default = self._default_files[0]
+            hint = f"write one with `smeg-cli config init --output {default}`, then `smeg-cli reload`"
+            raise LocalError("no-configuration", f"there is no configuration file: {default} does not exist", hint)
         return config
 
     def remarks(self, config: Config) -> list[str]:
-        """Remarks on settings that are valid, but worth a look. `config` is the configuration from this file."""
+        """Remarks on settings that are valid, but may be unintended. `config` is the configuration from this file."""
         if self._file is None:
             return []
         return remarks(_text(self._file), str(self._file), known_meshes(config.control_socket))

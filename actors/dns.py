@@ -18,13 +18,13 @@ from smeg.errors import LocalError, Problem
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import SHORT, Zone, reverse_zone
 
-OPEN_AGAIN = 5.0
+RETRY_INTERVAL = 5.0
 """seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
-COUNT_EVERY = 10.0
+REPORT_INTERVAL = 10.0
 """seconds between two reports of how many queries there were."""
-DEVICES_EVERY = 30.0
+EXPIRY_INTERVAL = 30.0
 """seconds between two checks whether a device without a daemon has expired."""
-SHORT_EVERY, SHORT_SOON = 5.0, 0.5
+SHORT_NAMES_INTERVAL, SHORT_NAMES_DELAY = 5.0, 0.5
 """seconds between two checks of which short names have another meaning on this host, and from a change of the zone
 until the next check."""
 
@@ -48,16 +48,16 @@ class DnsActor(Actor):
         self._zone = Zone(addresses, runtime.wall, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._short_names = ShortNames(lambda: self.address.tell(m.Resolved()))
-        self._short_at = 0.0
-        self._shortened = 0
+        self._short_names_at = 0.0
+        self._short_names_version = 0
         """The version of the zone for which the short names were checked last."""
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
         self._unusable: dict[IPv4Address | IPv6Address, Problem] = {}
-        self._open_at: float | None = None
-        self._devices_at: float | None = None
+        self._retry_at: float | None = None
+        self._expiry_at: float | None = None
         self._version = 0
-        self._said: m.NamesServed | None = None
-        self._counted_at = 0.0
+        self._last_report: m.NamesServed | None = None
+        self._reported_at = 0.0
 
     def begin(self, now: float) -> Iterable[Message]:
         self._open(now)
@@ -71,21 +71,21 @@ class DnsActor(Actor):
             case m.Tick():
                 for server in self._servers.values():
                     server.tick(now)
-                if self._open_at is not None and now >= self._open_at:
+                if self._retry_at is not None and now >= self._retry_at:
                     self._open(now)
-                if self._devices_at is not None and now >= self._devices_at:
-                    self._devices_at = None
+                if self._expiry_at is not None and now >= self._expiry_at:
+                    self._expiry_at = None
                     self._zone.look()
             case m.MeshStarted(mesh):
-                if self._open_at is not None:
+                if self._retry_at is not None:
                     # One of the addresses may belong to this mesh.
-                    self._open_at = now
+                    self._retry_at = now
                 if self._resolved is not None:
                     self._zone.hear(message)
                     short = f".{SHORT}.{'.'.join(self._zone.apex)}"
                     self._resolved.add(mesh, message.interface, (*self._zones(mesh), short))
             case m.Resolved():
-                self._short_at = min(self._short_at, now + SHORT_SOON)
+                self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
             case m.MeshStopped(mesh):
                 if self._resolved is not None:
                     self._resolved.remove(mesh)
@@ -95,19 +95,19 @@ class DnsActor(Actor):
     def settle(self, now: float) -> Iterable[Message]:
         self._register(now)
         if self._resolved is not None and self._resolved.told:
-            self._shorten(now)
-        if self._devices_at is None and self._zone.has_devices():
-            self._devices_at = now + DEVICES_EVERY
+            self._update_short_names(now)
+        if self._expiry_at is None and self._zone.has_devices():
+            self._expiry_at = now + EXPIRY_INTERVAL
         return self._report(now)
 
     def next_deadline(self) -> float | None:
         deadlines = [server.next_deadline() for server in self._servers.values()]
-        told = self._resolved if self._servers else None
-        looking = told.next_deadline(self.runtime.now()) if told is not None else None
-        short = self._short_at if told is not None and told.told else None
-        counting = self._counted_at + COUNT_EVERY if self._news() else None
-        found = (self._open_at, self._devices_at, looking, short, counting, *deadlines)
-        return min((each for each in found if each is not None), default=None)
+        resolved = self._resolved if self._servers else None
+        register_at = resolved.next_deadline(self.runtime.now()) if resolved is not None else None
+        short = self._short_names_at if resolved is not None and resolved.told else None
+        report_at = self._reported_at + REPORT_INTERVAL if self._has_new_queries() else None
+        others = (self._retry_at, self._expiry_at, register_at, short, report_at, *deadlines)
+        return min((each for each in others if each is not None), default=None)
 
     def close(self) -> None:
         self.address.watch(())
@@ -118,7 +118,7 @@ class DnsActor(Actor):
 
     def _open(self, now: float) -> None:
         """Listen at all addresses where this actor does not listen yet."""
-        self._open_at = None
+        self._retry_at = None
         for address in self._addresses:
             if address in self._servers:
                 continue
@@ -127,7 +127,7 @@ class DnsActor(Actor):
                 self._unusable.pop(address, None)
                 self.runtime.log("info", "names are served", at=str(self._servers[address]))
             except LocalError as error:
-                self._open_at = now + OPEN_AGAIN
+                self._retry_at = now + RETRY_INTERVAL
                 self._unusable[address] = error.problem
         self.address.watch(tuple(server.descriptor for server in self._servers.values()))
 
@@ -142,31 +142,31 @@ class DnsActor(Actor):
         """The zones of a mesh for which resolvers have to ask this server."""
         return (*self._zone.mesh_zones(mesh), ".".join(reverse_zone(overlay_prefix(mesh))))
 
-    def _shorten(self, now: float) -> None:
+    def _update_short_names(self, now: float) -> None:
         """Allow as short names the labels that have no other meaning on this host."""
-        if self._zone.version != self._shortened:
-            self._short_at = min(self._short_at, now + SHORT_SOON)
-        if now >= self._short_at:
-            self._short_at = now + SHORT_EVERY
+        if self._zone.version != self._short_names_version:
+            self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
+        if now >= self._short_names_at:
+            self._short_names_at = now + SHORT_NAMES_INTERVAL
             labels = frozenset(label for label, _, _ in self._zone.given())
             self._zone.shorten(labels - self._short_names.known(labels, self._zone.meshes().keys(), now))
-            self._shortened = self._zone.version
+            self._short_names_version = self._zone.version
 
-    def _news(self) -> bool:
+    def _has_new_queries(self) -> bool:
         """Whether there were queries since the last report."""
-        return self._said is not None and self._said.asked != self._responder.asked
+        return self._last_report is not None and self._last_report.asked != self._responder.asked
 
     def _report(self, now: float) -> Iterable[Message]:
-        places = tuple(str(server) for server in self._servers.values())
+        endpoints = tuple(str(server) for server in self._servers.values())
         problems = (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
         zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
-        said = self._said
-        same = said is not None and (said.places, said.problems, said.zones) == (places, problems, zones)
-        if same and not (self._news() and now >= self._counted_at + COUNT_EVERY):
+        last = self._last_report
+        same = last is not None and (last.places, last.problems, last.zones) == (endpoints, problems, zones)
+        if same and not (self._has_new_queries() and now >= self._reported_at + REPORT_INTERVAL):
             return []
         self._version += 1
-        self._counted_at = now
-        self._said = m.NamesServed(
-            self._version, places, self._responder.asked, self._responder.dropped, problems, zones
+        self._reported_at = now
+        self._last_report = m.NamesServed(
+            self._version, endpoints, self._responder.asked, self._responder.dropped, problems, zones
         )
-        return [self._said]
+        return [self._last_report]

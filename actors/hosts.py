@@ -17,13 +17,13 @@ from smeg.errors import LocalError
 from smeg.names.hosts_file import without
 from smeg.names.zone import Zone
 
-FIRST_AFTER = 10.0
+FIRST_WRITE_DELAY = 10.0
 """seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
-WRITE_AFTER = 0.2
+WRITE_DELAY = 0.2
 """seconds for which changes are collected before the file is written."""
-WRITE_EVERY = 2.0
-"""The least seconds between two changes of the file."""
-LOOK_EVERY = 5.0
+MIN_WRITE_INTERVAL = 2.0
+"""seconds."""
+CHECK_INTERVAL = 5.0
 """seconds between two checks: whether the file still has the names, whether the resolver gives other answers, and
 whether devices have expired."""
 
@@ -43,10 +43,9 @@ class HostsActor(Actor):
         self._file = HostsFile(path, zone)
         self._zone = Zone((), runtime.wall, tuple(zone.split(".")))
         self._short_names = ShortNames(lambda: self.address.tell(m.Resolved()))
-        self._written = 0
-        """The version of the zone that is in the file."""
-        self._write_at = runtime.now() + FIRST_AFTER
-        self._soonest = 0.0
+        self._written_version = 0
+        self._write_at = runtime.now() + FIRST_WRITE_DELAY
+        self._earliest_write = 0.0
         self._failed = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -56,9 +55,9 @@ class HostsActor(Actor):
                 return self._write(now)
             return []
         self._zone.hear(message)
-        news = self._zone.version != self._written or isinstance(message, m.Resolved)
-        if news and self._zone.started():
-            self._write_at = min(self._write_at, max(now + WRITE_AFTER, self._soonest))
+        changed = self._zone.version != self._written_version or isinstance(message, m.Resolved)
+        if changed and self._zone.started():
+            self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))
         return []
 
     def next_deadline(self) -> float | None:
@@ -71,15 +70,19 @@ class HostsActor(Actor):
             self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
 
     def _write(self, now: float) -> Iterable[Message]:
-        self._written, self._write_at, self._soonest = self._zone.version, now + LOOK_EVERY, now + WRITE_EVERY
+        self._written_version, self._write_at, self._earliest_write = (
+            self._zone.version,
+            now + CHECK_INTERVAL,
+            now + MIN_WRITE_INTERVAL,
+        )
         meshes = self._zone.meshes()
         names = without(_clashing(meshes), self._zone.given())
-        elsewhere = self._short_names.known([label for label, _, _ in names], meshes.keys(), now)
+        taken = self._short_names.known([label for label, _, _ in names], meshes.keys(), now)
         try:
-            if not self._file.write(names, meshes, elsewhere, now):
-                self._write_at = self._soonest
+            if not self._file.write(names, meshes, taken, now):
+                self._write_at = self._earliest_write
         except LocalError as error:
-            known, self._failed = self._failed, True
-            return [] if known else [m.Alarm("", error.problem)]
-        known, self._failed = self._failed, False
-        return [m.AlarmOver("", "hosts-unwritten")] if known else []
+            failed_before, self._failed = self._failed, True
+            return [] if failed_before else [m.Alarm("", error.problem)]
+        failed_before, self._failed = self._failed, False
+        return [m.AlarmOver("", "hosts-unwritten")] if failed_before else []

@@ -16,9 +16,9 @@ from smeg.core import Message
 from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.errors import LocalError
 
-OPEN_AGAIN = 5.0
+RETRY_INTERVAL = 5.0
 """seconds between two attempts to listen. An address of a mesh exists only while its interface does."""
-WAIT = 5.0
+PAGE_TIMEOUT = 5.0
 """seconds after which a request is answered without a page."""
 
 
@@ -29,8 +29,8 @@ class MetricsActor(Actor):
         super().__init__(runtime)
         self._bind = (address, port)
         self._server: MetricsServer | None = None
-        self._open_at: float | None = None
-        self._asked_at: float | None = None
+        self._retry_at: float | None = None
+        self._requested_at: float | None = None
         self._version = 0
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -43,20 +43,20 @@ class MetricsActor(Actor):
         match message:
             case m.Readable():
                 return self._serve(server, now)
-            case m.MetricsPage(text) if self._asked_at is not None:
-                self._asked_at = None
+            case m.MetricsPage(text) if self._requested_at is not None:
+                self._requested_at = None
                 server.answer(text)
             case m.Tick():
                 server.tick(now)
-                if self._asked_at is not None and now >= self._asked_at + WAIT:
-                    self._asked_at = None
+                if self._requested_at is not None and now >= self._requested_at + PAGE_TIMEOUT:
+                    self._requested_at = None
                     server.answer(None)
         return []
 
     def next_deadline(self) -> float | None:
-        own = self._server.next_deadline() if self._server is not None else None
-        asked = self._asked_at + WAIT if self._asked_at is not None else None
-        return min((at for at in (self._open_at, asked, own) if at is not None), default=None)
+        server_due = self._server.next_deadline() if self._server is not None else None
+        page_due = self._requested_at + PAGE_TIMEOUT if self._requested_at is not None else None
+        return min((at for at in (self._retry_at, page_due, server_due) if at is not None), default=None)
 
     def close(self) -> None:
         self.address.watch(())
@@ -68,15 +68,15 @@ class MetricsActor(Actor):
         try:
             self._server = MetricsServer(*self._bind)
         except LocalError as error:
-            self._open_at = now + OPEN_AGAIN
+            self._retry_at = now + RETRY_INTERVAL
             return [m.MetricsServed(self._version, "", error.problem)]
-        self._open_at = None
+        self._retry_at = None
         self.address.watch((self._server.descriptor,))
-        self.runtime.log("info", "metrics are served", at=self._server.place)
-        return [m.MetricsServed(self._version, self._server.place)]
+        self.runtime.log("info", "metrics are served", at=self._server.endpoint)
+        return [m.MetricsServed(self._version, self._server.endpoint)]
 
     def _serve(self, server: MetricsServer, now: float) -> Iterable[Message]:
-        if not server.serve(now) or self._asked_at is not None:
+        if not server.serve(now) or self._requested_at is not None:
             return []
-        self._asked_at = now
+        self._requested_at = now
         return [m.MetricsAsked()]

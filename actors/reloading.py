@@ -21,12 +21,11 @@ from smeg.errors import LocalError, Problem
 from smeg.model.mesh_settings import without_mesh
 
 SWITCHES = ("exit", "share", "unshare", "ipv4")
-"""The commands that change what this node offers to members, or uses of theirs."""
+"""The commands that change the configuration without its file: exits, shared networks and IPv4."""
 
 
 class Reloading:
-    """`begin_anew` gets a role and the time. It starts this actor of the daemon again, if the configuration still wants
-    it."""
+    """`restart_actor` gets a role and the time. It starts this actor again, if the configuration still wants it."""
 
     def __init__(
         self,
@@ -35,14 +34,14 @@ class Reloading:
         supervision: Supervision,
         endings: Endings,
         meshes: Meshes,
-        begin_anew: Callable[[Role, float], Iterable[Message]],
+        restart_actor: Callable[[Role, float], Iterable[Message]],
     ) -> None:
         self._runtime = runtime
         self._makers = makers
         self._supervision = supervision
         self._endings = endings
         self._meshes = meshes
-        self._begin_anew = begin_anew
+        self._restart_actor = restart_actor
 
     def reload(self, ticket: int | None, now: float) -> Iterable[Message]:
         """`ticket`: the ticket of the request, if somebody waits for an answer."""
@@ -50,14 +49,14 @@ class Reloading:
             return []
         self._supervision.resolve("reload-failed")
         try:
-            found = self._read()
+            reloaded = self._read()
         except LocalError as error:
-            self._note(error.problem)
+            self._report_failure(error.problem)
             refusal = [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
             return [self._supervision.report(), *refusal]
-        out = list(self._apply(found, now))
-        said = {"changed": list(found.at_once), "restart": list(found.restart)}
-        return [*out, *([m.Reply(ticket, said)] if ticket is not None else [])]
+        out = list(self._apply(reloaded, now))
+        result = {"changed": list(reloaded.at_once), "restart": list(reloaded.restart)}
+        return [*out, *([m.Reply(ticket, result)] if ticket is not None else [])]
 
     def switch(self, request: m.Request, now: float) -> Iterable[Message]:
         """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
@@ -66,10 +65,10 @@ class Reloading:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         return [*self._apply(switch(request.command, request.arguments), now), m.Reply(request.ticket, {})]
 
-    def _apply(self, found: Reloaded, now: float) -> Iterable[Message]:
-        changed, restart = (" ".join(keys) or "nothing" for keys in (found.at_once, found.restart))
+    def _apply(self, reloaded: Reloaded, now: float) -> Iterable[Message]:
+        changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
-        return self._reconfigure(found, now)
+        return self._reconfigure(reloaded, now)
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
@@ -86,27 +85,27 @@ class Reloading:
             raise LocalError("no-configuration", "smeg-node was started without a configuration file", hint)
         return reload()
 
-    def _note(self, problem: Problem) -> None:
+    def _report_failure(self, problem: Problem) -> None:
         if problem.code == "no-configuration":
             # SIGHUP also comes when a terminal closes. This is no error for a daemon that needs no file.
             self._runtime.log("info", "nothing to reload", problem=str(problem))
             return
         self._runtime.log("error", "reload failed", code=problem.code, problem=str(problem))
-        again = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
-        self._supervision.note(Problem("reload-failed", problem.message, again))
+        hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
+        self._supervision.note(Problem("reload-failed", problem.message, hint))
 
-    def _reconfigure(self, found: Reloaded, now: float) -> Iterable[Message]:
+    def _reconfigure(self, reloaded: Reloaded, now: float) -> Iterable[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
-        self._makers.cast = found.cast
+        self._makers.cast = reloaded.cast
         self.warn_of_unused()
-        settings = found.cast.settings
+        settings = reloaded.cast.settings
         out: list[Message] = [m.Reconfigured(settings.name, settings.keepalive, settings.routes)]
         out.append(m.ListenAt(*settings.listen))
-        making = self._makers.of_mesh()
+        group = self._makers.of_mesh()
         for entry in self._meshes.values():
-            out += making.configured(entry.stored)
-        for role in found.replaced:
+            out += group.configured(entry.stored)
+        for role in reloaded.replaced:
             for address in self._supervision.addresses([(role, "")]):
                 address.tell(m.Release())
-            out += self._endings.stop([(role, "")], GROUP_LIMIT, now, partial(self._begin_anew, role))
+            out += self._endings.stop([(role, "")], GROUP_LIMIT, now, partial(self._restart_actor, role))
         return [*out, self._supervision.report()]

@@ -1,7 +1,7 @@
-"""Checks whether this host can be a good node, and says what to do if not. The facts were gathered elsewhere.
+"""Checks whether this host can be a good node, and gives advice if not. `smeg/cli/doctor.py` gathers the facts.
 
-Every check has a result, also if all is well, so that the user sees what was checked. If a fact could not be found out,
-the result is "unknown", not an error. These are pure functions.
+Every check has a result, even if all is well, so that the user sees what was checked. If a fact could not be
+determined, the result is "unknown", not an error. These are pure functions.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ OVERHEAD = 80
 LARGEST_MTU = 9000
 """The largest MTU in bytes that a configuration may give an interface."""
 
-NEWER = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
+INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
 """A command that installs the newest wireguard-go where smeg-node looks for it."""
 
 Check = Callable[[Facts, Config], Iterable[Finding]]
@@ -34,12 +34,10 @@ def findings(facts: Facts, config: Config) -> list[Finding]:
     return [finding for check in CHECKS for finding in check(facts, config)]
 
 
-def _version(facts: Facts, config: Config) -> Iterable[Finding]:
+def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None:
-        silent = facts.silent or Problem(
-            "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
-        )
-        yield Finding("daemon", State.WARNING, silent.message, silent.hint)
+        error = facts.silent or Problem("daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`")
+        yield Finding("daemon", State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
         yield Finding(
@@ -64,19 +62,19 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
     kernel = facts.module is not None
     userspace = facts.program is not None and facts.tun is not None
     if config.backend in ("auto", "kernel") and kernel:
-        words = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
-        yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {words}")
+        detail = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
+        yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {detail}")
     elif config.backend in ("auto", "userspace") and userspace:
-        slow = config.backend == "auto"
-        words = "the kernel has no WireGuard, so " if slow else ""
-        yield Finding("wireguard", State.GOOD, f"{words}smeg-node uses {facts.program}, in user space")
+        is_fallback = config.backend == "auto"
+        detail = "the kernel has no WireGuard, so " if is_fallback else ""
+        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program}, in user space")
         yield from _speed(facts)
-        if facts.tun and facts.daemon is None and not facts.forbidden:
+        if facts.tun and facts.daemon is None and not facts.access_denied:
             yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun}",
                           "start smeg-node as root, or give its user access to the device")  # fmt: skip
     elif facts.daemon is not None and facts.daemon.backends & {"kernel", "userspace"}:
-        words = " and ".join(sorted(facts.daemon.backends))
-        yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {words})")
+        detail = " and ".join(sorted(facts.daemon.backends))
+        yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
         yield from _speed(facts)
     else:
         missing = [] if kernel else [f"kernel {facts.release} has no WireGuard"]
@@ -84,18 +82,20 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         missing += [] if facts.tun is not None else ["there is no /dev/net/tun"]
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
         yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
-    if facts.daemon is None and not facts.forbidden and not facts.net_admin:
+    if facts.daemon is None and not facts.access_denied and not facts.net_admin:
         yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
                       "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
 
 
 def _speed(facts: Facts) -> Iterable[Finding]:
     """Warn if a slow wireguard-go is in use."""
-    version, has_faster = facts.slow
+    version, has_faster = facts.slow_program
     if version:
-        steps = [] if has_faster else [f"install a newer one, for example by Go 1.21 or later: `{NEWER}`"]
+        steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
         # The process of wireguard-go goes on during a restart of smeg-node, so that no packet is lost.
-        steps += ["stop smeg-node and start it, for a restart keeps the old one"] if facts.daemon is not None else []
+        steps += (
+            ["stop smeg-node and start it, because a restart keeps the old one"] if facts.daemon is not None else []
+        )
         message = f"wireguard-go {version} is slow: newer versions are about five times as fast"
         yield Finding("wireguard", State.WARNING, message, "; then ".join(steps))
 
@@ -112,19 +112,19 @@ def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
-    beyond = bool(config.advertise) or config.advertise_defaults
+    advertises = bool(config.advertise) or config.advertise_defaults
     if config.is_client:
         yield Finding("forwarding", State.GOOD, "a client does not forward packets")
     elif facts.forwarding:
         yield Finding("forwarding", State.GOOD, "this host forwards IPv6 packets")
-    elif config.forwarding == "host" or (config.forwarding == "mesh" and facts.forced and not beyond):
+    elif config.forwarding == "host" or (config.forwarding == "mesh" and facts.forced and not advertises):
         yield Finding("forwarding", State.GOOD, "smeg-node turns it on when another member needs it")
     else:
         bridge = config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values())
-        needed = beyond or bridge
+        needed = advertises or bridge
         hint = "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1`"
-        words = "advertises routes" if beyond else "is a bridge" if bridge else "may have to relay for clients"
-        message = f"this host does not forward IPv6 packets, but {words}"
+        detail = "advertises routes" if advertises else "is a bridge" if bridge else "may have to relay for clients"
+        message = f"this host does not forward IPv6 packets, but {detail}"
         yield Finding("forwarding", State.WRONG if needed else State.WARNING, message, hint)
 
 
@@ -132,23 +132,23 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client:
         yield Finding("ports", State.GOOD, "a client needs no open port")
         return
-    for (protocol, port), why in facts.listening.items():
-        place = f"{protocol.upper()} port {port}"
-        if not why:
-            yield Finding("ports", State.GOOD, f"{place} is free")
+    for (protocol, port), error in facts.listening.items():
+        label = f"{protocol.upper()} port {port}"
+        if not error:
+            yield Finding("ports", State.GOOD, f"{label} is free")
         elif facts.daemon is not None:
-            yield Finding("ports", State.GOOD, f"{place} is in use while smeg-node runs")
-        elif facts.forbidden:
-            yield Finding("ports", State.UNKNOWN, f"{place} is in use, probably by smeg-node", "run this as root")
+            yield Finding("ports", State.GOOD, f"{label} is in use while smeg-node runs")
+        elif facts.access_denied:
+            yield Finding("ports", State.UNKNOWN, f"{label} is in use, probably by smeg-node", "run this as root")
         elif protocol == "udp":
-            yield Finding("ports", State.WARNING, f"{place} cannot be used ({why}), so the next free one is used",
+            yield Finding("ports", State.WARNING, f"{label} cannot be used ({error}), so the next free one is used",
                           "open that port in the firewall, or set wireguardPort")  # fmt: skip
         else:
-            yield Finding("ports", State.WRONG, f"{place} cannot be used: {why}",
+            yield Finding("ports", State.WRONG, f"{label} cannot be used: {error}",
                           f"find the program that uses it (`ss -lpn sport = :{port}`), or set gossipPort")  # fmt: skip
 
 
-def _reachable(facts: Facts, config: Config) -> Iterable[Finding]:
+def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client or config.public_endpoint:
         return
     if not facts.addresses:
@@ -170,8 +170,8 @@ def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.wall < facts.installed:
         yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
     elif facts.synchronised is False:
-        words = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
-        yield Finding("clock", State.WARNING, words, hint)
+        detail = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
+        yield Finding("clock", State.WARNING, detail, hint)
     elif facts.synchronised is None:
         yield Finding("clock", State.UNKNOWN, "the kernel does not say whether the clock is synchronised")
     else:
@@ -198,11 +198,11 @@ def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         message = f"packets of {config.mtu} bytes fit through {name}, tunnel included"
         larger = min(mtu - OVERHEAD, LARGEST_MTU)
         if larger >= 2 * config.mtu:
-            message += f"; `mtu: {larger}` makes transfers faster where the whole way takes such packets"
+            message += f"; `mtu: {larger}` makes transfers faster if the whole path carries such packets"
         yield Finding("mtu", State.GOOD, message)
 
 
-def _rules(facts: Facts, config: Config) -> Iterable[Finding]:
+def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.rules_removed:
         message = (
             "systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node adds "
@@ -217,11 +217,11 @@ def _rules(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("routing", State.GOOD, "no program on this host removes the routing rules of smeg-node")
 
 
-def _names(facts: Facts, config: Config) -> Iterable[Finding]:
-    for name, why in facts.names.items():
-        if why:
+def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
+    for name, error in facts.names.items():
+        if error:
             hint = "correct the endpoint, or check the resolver in /etc/resolv.conf"
-            yield Finding("dns", State.WRONG, f"cannot resolve {name}: {why}", hint)
+            yield Finding("dns", State.WRONG, f"cannot resolve {name}: {error}", hint)
     if facts.names and not any(facts.names.values()):
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.names))}")
     served = " and ".join(facts.daemon.serves) if facts.daemon is not None else ""
@@ -234,5 +234,5 @@ def _names(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 CHECKS: tuple[Check, ...] = (
-    _version, _wireguard, _ipv6, _forwarding, _ports, _reachable, _clock, _mtu, _rules, check_ports, _names
+    _daemon, _wireguard, _ipv6, _forwarding, _ports, _endpoint, _clock, _mtu, _routing_rules, check_ports, _dns
 )  # fmt: skip

@@ -10,26 +10,24 @@ from __future__ import annotations
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 
 
 def convergence(view: MeshView, own: NodeKey) -> dict[str, Any]:
     silent = view.liveness.silent if view.liveness is not None else frozenset()
-    live = [key for key in view.table if key != own and key not in silent]
-    said = view.agreed if view.agreed is not None and view.agreed.root == view.root else None
+    alive = {key for key in view.table if key != own and key not in silent}
+    agreed = view.agreed
+    watched = (agreed.agreeing | agreed.others) & alive if agreed is not None else frozenset()
     # Digests that were compared with an earlier state of this node prove nothing about the present one.
-    watched = (view.agreed.agreeing | view.agreed.others) if view.agreed is not None else frozenset()
-    agreeing = said.agreeing if said is not None else frozenset()
-    lacking = sorted((watched - agreeing) & set(live))
-    heard = len(agreeing & set(live)) + len(lacking)
+    agreeing = agreed.agreeing & alive if agreed is not None and agreed.root == view.digest else frozenset()
+    behind = sorted(watched - agreeing)
     return {
-        "mesh": {"name": view.name, "id": view.id},
-        "digest": view.root.hex(),
-        "converged": not lacking and (heard > 0 or not live),
-        "agreeing": heard - len(lacking),
-        "heard": heard,
-        "alive": len(live),
-        "whole": heard == len(live),
-        "lacking": [{"node": node_id(key), "name": view.called(key)} for key in lacking],
+        "mesh": view.reference,
+        "digest": view.digest.hex(),
+        "converged": not behind and (bool(watched) or not alive),
+        "agreeing": len(agreeing),
+        "heard": len(watched),
+        "alive": len(alive),
+        "whole": len(watched) == len(alive),
+        "lacking": [view.node_reference(key) for key in behind],
     }

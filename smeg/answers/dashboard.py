@@ -1,13 +1,12 @@
-"""The answers of `status`, `members` and `list-meshes`: the newest snapshots of all actors, as JSON values.
+"""Keeps the newest snapshots of all actors, and makes the answers of `status` and the other queries from them.
 
-The dashboard only takes in messages and answers questions. It never asks an actor, so no stuck actor can delay an
-answer.
+The dashboard never asks an actor, so no stuck actor can delay an answer.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import asdict, replace
 from ipaddress import IPv4Address, IPv6Network, ip_address
 from typing import Any
 
@@ -16,36 +15,30 @@ from smeg import messages as m
 from smeg.answers.convergence import convergence
 from smeg.answers.exits import exits
 from smeg.answers.forecast import forecast
-from smeg.answers.journal import KEPT, Event, Journal
+from smeg.answers.journal import MAX_EVENTS, Event, Journal
+from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_mesh, find_places
 from smeg.answers.metrics import Metrics, Process, Queue
-from smeg.answers.notes import MESH_ADDRESSES_OPEN, absent, notes, shared_name, udp_blocked
-from smeg.answers.path_reports import PathReport, alone, may_move, unreached
+from smeg.answers.notes import MESH_ADDRESSES_OPEN, member_notes, notes
+from smeg.answers.path_reports import PathReport, affects_paths
 from smeg.answers.plan_reports import changes, describe
+from smeg.answers.problems import name_conflicts, path_problems
 from smeg.answers.route_reports import Reports
-from smeg.answers.rules import RulesReport, tags
+from smeg.answers.rules import RulesReport
 from smeg.answers.shares import shared
 from smeg.core import Message
-from smeg.device.relays import Relays
-from smeg.documents.addresses import node_id, overlay_address
-from smeg.documents.certificates import Role
-from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.records import Member
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
-from smeg.model.device import Handshake
-from smeg.model.role_reasons import role_reason
 from smeg.model.route_policy import RoutePolicy
-from smeg.model.shares import member_addresses
 from smeg.model.shares import reached as reachable
-from smeg.model.static_clients import static_clients
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined")
 """The states of a member."""
-_WHICH_STATES = f"use one of {', '.join(STATES)}"
 
 
 class Dashboard:
-    """`Node` tells by `MeshKnown` which meshes there are. Everything else comes from the actors of the meshes."""
+    """A mesh is known from `MeshKnown` until `MeshStopped`."""
 
     def __init__(
         self, node: NodeKey, name: str, started: float, policy: RoutePolicy, keepalive: int, run: str = ""
@@ -58,14 +51,14 @@ class Dashboard:
         self._started = started
         self._meshes: dict[str, MeshView] = {}
         self._supervised = m.Supervised(0, ())
-        self._gossip: dict[str, int] = {}
+        self._gossip_counters: dict[str, int] = {}
         self._uplink: m.UplinkChanged | None = None
-        self._lost: frozenset[IPv6Network] = frozenset()
+        self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
-        self._names: m.NamesServed | None = None
+        self._dns: m.NamesServed | None = None
         self._metrics_served: m.MetricsServed | None = None
-        self._port = 0
-        self._only_here = m.KeysOnlyHere(0, frozenset())
+        self._gossip_port = 0
+        self._keys_without_backup = m.KeysOnlyHere(0, frozenset())
         self._journal = Journal(run)
         self._metrics = Metrics()
 
@@ -74,11 +67,11 @@ class Dashboard:
         return mesh in self._meshes
 
     def hear(self, message: Message, wall: int = 0) -> Sequence[Event]:
-        """Take in a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and
-        is only displayed."""
-        known = self._meshes.get(getattr(message, "mesh", ""))
-        happened = self._journal.hear(message, known, wall)
-        self._metrics.hear(message, known)
+        """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
+        only displayed."""
+        view = self._meshes.get(getattr(message, "mesh", ""))
+        events = self._journal.update(message, view, wall)
+        self._metrics.update(message, view)
         match message:
             case m.MeshKnown():
                 self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).state = message.state
@@ -87,36 +80,36 @@ class Dashboard:
             case m.Supervised():
                 before, self._supervised = self._supervised, message
                 ended = {actor.name for actor in before.actors} - {actor.name for actor in message.actors}
-                self._forget(ended)
+                self._forget_actors(ended)
             case m.Reconfigured():
                 self._name, self._keepalive, self._policy = message.name, message.keepalive, message.routes
             case m.GossipReady():
-                self._port = message.port
+                self._gossip_port = message.port
             case m.UplinkChanged():
                 self._uplink = message
             case m.NetworksLost():
-                self._lost = message.networks
+                self._unrouted = message.networks
             case m.NamesServed():
-                self._names = message
+                self._dns = message
             case m.MetricsServed():
                 self._metrics_served = message
             case m.KeysOnlyHere():
-                self._only_here = message
+                self._keys_without_backup = message
             case m.GossipCounted():
-                self._gossip = dict(message.counters)
-            case _ if known is not None:
-                moves = may_move(message, known)
-                known.hear(message, self._node, wall)
-                if moves:
-                    happened += self._journal.compare_paths(known, self._node, wall)
-        return happened
+                self._gossip_counters = dict(message.counters)
+            case _ if view is not None:
+                paths_affected = affects_paths(message, view)
+                view.update(message, self._node, wall)
+                if paths_affected:
+                    events += self._journal.compare_paths(view, self._node, wall)
+        return events
 
-    def _forget(self, ended: Collection[str]) -> None:
+    def _forget_actors(self, ended: Collection[str]) -> None:
         """Forget the snapshots of actors that the daemon no longer has."""
-        self._names = None if "dns" in ended else self._names
+        self._dns = None if "dns" in ended else self._dns
         self._metrics_served = None if "metrics" in ended else self._metrics_served
         if "prober" in ended:
-            self._uplink, self._lost = None, frozenset()
+            self._uplink, self._unrouted = None, frozenset()
             self._journal.problems.forget("networks")
         for actor in ended:
             self._journal.problems.forget(actor)
@@ -135,53 +128,14 @@ class Dashboard:
         return any(view.started is None and not view.table for view in views)
 
     def list_meshes(self) -> dict[str, Any]:
-        return {"meshes": [self._brief(view) for view in self._meshes.values()]}
+        return {"meshes": [mesh_row(view, self._node) for view in self._meshes.values()]}
 
     def members(self, text: str, states: object = None, wall: int = 0, now: float = 0.0) -> dict[str, Any]:
         """All members, or those in one of these `STATES`. Raises `LocalError` if `states` is not a list of them."""
-        view, wanted = self.find(text), _states(states)
-        members, paths = view.table, PathReport(view, self._node, now, wall)
-        quarantined = view.members.quarantined if view.members is not None else {}
-        addresses = member_addresses(view.ipv4, members, view.annexes.annexes) if view.annexes is not None else {}
-        found = [(member, view.state_of(member.key)) for member in members.values()]
-        found += [(member, "quarantined") for member in quarantined.values()]
-        tagged = tags(view)
-        rows = [
-            {
-                **self._member(view, member, state, paths),
-                **({"tags": tagged[member.key]} if member.key in tagged else {}),
-                **({"ipv4": str(addresses[member.key])} if member.key in addresses else {}),
-                **_former(view, member, wall),
-            }
-            for member, state in found
-            if state in wanted
-        ]
-        answer = {"mesh": {"name": view.name, "id": view.id}, "members": rows}
-        statics = [row for row in self._statics(view, wall) if states is None or row["state"] in wanted]
-        return {**answer, "statics": statics} if statics else answer
-
-    def _statics(self, view: MeshView, wall: int) -> list[dict[str, Any]]:
-        """The devices without a daemon."""
-        annexes = view.annexes.annexes if view.annexes is not None else {}
-        return [
-            {
-                "name": client.name,
-                "address": str(address),
-                "state": self._device_state(view, via, client.wireguard),
-                "via": view.called(via),
-                "wireguard": wireguard_text(client.wireguard),
-                "expires": client.expires,
-                **_seen(view.handshakes.get(client.wireguard)),
-            }
-            for address, (via, client) in static_clients(view.id, view.table, annexes, wall).items()
-        ]
-
-    def _device_state(self, view: MeshView, via: NodeKey, wireguard: bytes) -> str:
-        """The state of a device behind the peer `via`. Only this peer knows whether the device has ever connected."""
-        state, seen = view.state_of(via), view.handshakes.get(wireguard)
-        if state != "alive" or (seen is not None and seen.age is not None):
-            return state
-        return "never-connected" if via == self._node else "unknown"
+        view, wanted = self.find(text), _checked_states(states)
+        answer = {"mesh": view.reference, "members": member_rows(view, self._node, wanted, now, wall)}
+        devices = [row for row in static_client_rows(view, self._node, wall) if not states or row["state"] in wanted]
+        return {**answer, "statics": devices} if devices else answer
 
     def converge(self, text: str) -> dict[str, Any]:
         """The members that are known to have everything that this node has. Raises `LocalError`."""
@@ -191,17 +145,17 @@ class Dashboard:
         """The events in all meshes or in one. `since` is the number of the first event in this `run`. Without it, the
         `last` events are returned."""
         number = since if isinstance(since, int) else None
-        newest = min(max(last, 0), KEPT) if isinstance(last, int) else 0
+        newest = min(max(last, 0), MAX_EVENTS) if isinstance(last, int) else 0
         return self._journal.since(str(run or ""), number, newest, self.find(text).name if text else "")
 
     def routes(self, text: str | None, wall: int) -> dict[str, Any]:
         """The known paths, and those that are in use, in all meshes or in one. `wall` is in seconds since 1970."""
-        return self._reports(wall).routes(self.find(text) if text else None)
+        return self._route_reports(wall).routes(self.find(text) if text else None)
 
     def why(self, destination: str, wall: int, now: float = 0.0) -> dict[str, Any]:
         """The steps by which a packet gets to an address or a member, and the rules for them. For a member, the answer
         also has the quality of the path and the endpoints that were tried. Raises `LocalError`."""
-        answer = self._reports(wall).why(destination)
+        answer = self._route_reports(wall).why(destination)
         to = ip_address(answer["destination"])
         if isinstance(to, IPv4Address):
             return answer
@@ -209,18 +163,18 @@ class Dashboard:
             key = view.table.once_at(to)
             if key is not None and key != self._node:
                 paths = PathReport(view, self._node, now, wall)
-                return {**answer, **paths.of(key), "endpoints": paths.endpoints(key)}
+                return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return answer
 
-    def _reports(self, wall: int) -> Reports:
-        expected = forecast(self._node, self._policy_now(), self._meshes, (), wall)
+    def _route_reports(self, wall: int) -> Reports:
+        expected = forecast(self._node, self._effective_policy(), self._meshes, (), wall)
         return Reports(self._node, self._meshes, expected, wall)
 
-    def _policy_now(self) -> RoutePolicy:
+    def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""
         reached = not self._policy.probed or (self._uplink is not None and self._uplink.reached)
-        behind = self._policy.behind - self._lost if reached else frozenset()
-        return replace(self._policy, probed=False, behind=behind, shares=reachable(self._policy.shares, self._lost))
+        behind = self._policy.behind - self._unrouted if reached else frozenset()
+        return replace(self._policy, probed=False, behind=behind, shares=reachable(self._policy.shares, self._unrouted))
 
     def exits(self) -> dict[str, Any]:
         return exits(self._meshes.values(), self._node, self._policy)
@@ -245,168 +199,79 @@ class Dashboard:
     def plan(self, text: str, without: object, wall: int) -> dict[str, Any]:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises
         `LocalError`."""
-        view, gone = self.find(text), self._nodes(without)
+        view, gone = self.find(text), self._find_other_nodes(without)
         routes = view.routes
         if gone:
-            routes = forecast(self._node, self._policy_now(), self._meshes, gone, wall).routes.get(view.id)
+            routes = forecast(self._node, self._effective_policy(), self._meshes, gone, wall).routes.get(view.id)
         return {**describe(view), "changes": changes(view, self._node, routes, gone, self._keepalive)}
 
-    def _nodes(self, named: object) -> frozenset[NodeKey]:
+    def _find_other_nodes(self, names: object) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
-        if named is None:
+        if names is None:
             return frozenset()
-        if not isinstance(named, list):
+        if not isinstance(names, list):
             raise LocalError("bad-argument", "`without` is not a list of nodes", "give names or ids")
-        found = {find_places(self._meshes, str(text))[0][1] for text in named}
+        found = {find_places(self._meshes, str(text))[0][1] for text in names}
         if self._node in found:
             raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         return frozenset(found)
 
     def status(self, text: str | None, now: float) -> dict[str, Any]:
         views = [self.find(text)] if text else list(self._meshes.values())
-        reported = self._journal.problems.of([view.id for view in views])
-        problems = [problem for problem in reported if problem.code != MESH_ADDRESSES_OPEN]
-        problems += [problem for view in views for problem in view.name_problems(self._node)]
-        problems += [problem for view in views for problem in unreached(view, self._node, now)]
-        noted = notes(views, self._only_here, self._policy.is_exit, self._policy.ipv4)
-        noted += [note for view in views for note in self._about_members(view)]
-        # This note is about the whole host, but every interface reports it, so show only one.
-        noted += [problem for problem in reported if problem.code == MESH_ADDRESSES_OPEN][:1]
-        dropped = {
-            name.removeprefix("dropped-"): n for name, n in self._gossip.items() if n and name.startswith("dropped-")
-        }
+        problems, remarks = self._problems_and_notes(views, now)
         return {
             "version": __version__,
             "node": node_id(self._node),
             "name": self._name,
             "healthy": not problems,
             "uptime": round(now - self._started, 1),
-            "problems": _told(problems),
-            **({"notes": _told(noted)} if noted else {}),
-            "meshes": [self._brief(view) for view in views],
+            "problems": [asdict(problem) for problem in problems],
+            **({"notes": [asdict(note) for note in remarks]} if remarks else {}),
+            "meshes": [mesh_row(view, self._node) for view in views],
             "actors": [
                 {"name": a.name, "state": a.state, "restarts": a.restarts, "last_error": a.last_error}
                 for a in self._supervised.actors
             ],
-            "gossip": {"port": self._port, "connections": self._gossip.get("connections", 0), "dropped": dropped},
-            **({"names": _served(self._names)} if self._names is not None else {}),
+            "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
+            **({"names": _dns_status(self._dns)} if self._dns is not None else {}),
             **({"uplink": {"reached": self._uplink.reached}} if self._uplink is not None else {}),
             **({"metrics": self._metrics_served.place} if self._metrics_served is not None else {}),
         }
 
-    def _about_members(self, view: MeshView) -> list[Problem]:
-        node = self._node
-        return [*udp_blocked(view, node), *alone(view, node), *absent(view), *shared_name(view, node)]
+    def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
+        """Problems make the daemon unhealthy. Notes do not."""
+        reported = self._journal.problems.of([view.id for view in views])
+        problems = [problem for problem in reported if problem.code != MESH_ADDRESSES_OPEN]
+        problems += [problem for view in views for problem in name_conflicts(view, self._node)]
+        problems += [problem for view in views for problem in path_problems(view, self._node, now)]
+        remarks = notes(views, self._keys_without_backup, self._policy.is_exit, self._policy.ipv4)
+        remarks += [note for view in views for note in member_notes(view, self._node)]
+        # This note is about the whole host, but every interface reports it, so show only one.
+        remarks += [problem for problem in reported if problem.code == MESH_ADDRESSES_OPEN][:1]
+        return problems, remarks
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""
         status = self.status(None, now)
-        return self._metrics.page(self._node, status, self._meshes.values(), self._gossip, queues, process)
-
-    def _brief(self, view: MeshView) -> dict[str, Any]:
-        members = view.table
-        own = members.get(self._node)
-        leader = view.liveness.leader if view.liveness is not None else None
-        return {
-            "name": view.name,
-            "id": view.id,
-            "interface": view.interface,
-            "backend": view.backend,
-            "port": view.plan.listen_port if view.plan is not None else None,
-            "address": view.address,
-            "role": own.role.value if own is not None else "",
-            "role_reason": self._role_reason(view, own) if own is not None else "",
-            "via": _tunnels(view, own)[0] if own is not None else [],
-            "members": len(members),
-            "alive": len(members) - len(view.pruned | view.down),
-            "leader": node_id(leader) if leader is not None else None,
-            "leader_name": view.called(leader) if leader is not None else "",
-            "epoch": view.epoch,
-            "state": view.state,
-        }
-
-    def _role_reason(self, view: MeshView, member: Member) -> str:
-        """The reason for a member's role, if it is known."""
-        return role_reason(member) or (view.role_reason if member.key == self._node else "")
-
-    def _member(self, view: MeshView, member: Member, state: str, paths: PathReport) -> dict[str, Any]:
-        leader = view.liveness.leader if view.liveness is not None else None
-        seen = view.handshakes.get(member.standing.wireguard)
-        via, warm = _tunnels(view, member)
-        return {
-            "node": node_id(member.key),
-            "name": member.record.name,
-            **member.record.card.json(),
-            "address": str(member.address),
-            "role": member.role.value,
-            "role_reason": self._role_reason(view, member),
-            "state": state,
-            "leader": member.key == leader,
-            "self": member.key == self._node,
-            "wireguard": wireguard_text(member.standing.wireguard),
-            "via": via,
-            "warm": warm,
-            "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
-            **({"found_at": str(found)} if (found := view.found_at.get(member.standing.curve)) else {}),
-            "protocol": member.record.protocol,
-            "admitted_by": _host(view, member),
-            "expires": member.standing.expires,
-            **_seen(seen),
-            **paths.of(member.key),
-        }
+        return self._metrics.page(self._node, status, self._meshes.values(), self._gossip_counters, queues, process)
 
 
-def _told(problems: Iterable[Problem]) -> list[dict[str, str]]:
-    return [{"code": p.code, "message": p.message, "hint": p.hint} for p in problems]
-
-
-def _host(view: MeshView, member: Member) -> dict[str, str] | None:
-    """The member that admitted this one. None if it was an admin's key."""
-    host = member.standing.countersigner
-    return None if host is None else {"node": node_id(host), "name": view.called(host)}
-
-
-def _former(view: MeshView, member: Member, wall: int) -> dict[str, Any]:
-    """The former address of a member that has replaced its WireGuard key, while that address still works."""
-    former = member.standing.former
-    if former is None or former.until <= wall:
-        return {}
-    return {"former_address": str(overlay_address(view.id, former.wireguard)), "former_until": former.until}
-
-
-def _seen(handshake: Handshake | None) -> dict[str, Any]:
-    if handshake is None:
-        return {"handshake_age": None, "received": 0, "sent": 0}
-    return {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}
-
-
-def _states(asked: object) -> Collection[str]:
-    if asked is None:
+def _checked_states(states: object) -> Collection[str]:
+    if states is None:
         return STATES
-    if not isinstance(asked, list) or not asked:
-        raise LocalError("bad-argument", "`state` is not a list of states", _WHICH_STATES)
-    for state in asked:
+    hint = f"use one of {', '.join(STATES)}"
+    if not isinstance(states, list) or not states:
+        raise LocalError("bad-argument", "`state` is not a list of states", hint)
+    for state in states:
         if state not in STATES:
-            raise LocalError("bad-argument", f"{str(state)[:40]!r} is not the state of a member", _WHICH_STATES)
-    return asked
+            raise LocalError("bad-argument", f"{str(state)[:40]!r} is not the state of a member", hint)
+    return states
 
 
-def _served(names: m.NamesServed) -> dict[str, Any]:
-    return {
-        "served": list(names.places),
-        "zones": list(names.zones),
-        "queries": names.asked,
-        "dropped": names.dropped,
-    }
+def _gossip_status(port: int, counters: Mapping[str, int]) -> dict[str, Any]:
+    dropped = {name.removeprefix("dropped-"): n for name, n in counters.items() if n and name.startswith("dropped-")}
+    return {"port": port, "connections": counters.get("connections", 0), "dropped": dropped}
 
 
-def _tunnels(view: MeshView, member: Member) -> tuple[list[dict[str, str]], dict[str, str] | None]:
-    """For a client: its relay and the members with which it has direct tunnels, and the peer that would be its next
-    relay."""
-    members = view.table
-    found = Relays(members, view.pruned).of(member) if member.key in members and member.role is Role.CLIENT else None
-    if found is None:
-        return [], None
-    names = {key: {"node": node_id(key), "name": members[key].record.name} for key in found.all()}
-    via = [names[key] for key in (found.relay, *sorted(found.direct))]
-    return via, names[found.warm] if found.warm is not None else None
+def _dns_status(dns: m.NamesServed) -> dict[str, Any]:
+    return {"served": list(dns.places), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}

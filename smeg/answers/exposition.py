@@ -54,15 +54,15 @@ class Page:
     def add(self, name: str, value: float, *labels: str) -> None:
         """Add a sample. `labels` has the values of the metric's labels, in their order."""
         family = self._families[name]
-        self._lines[name].append(f"{name}{_braces(zip(family.labels, labels, strict=True))} {_number(value)}")
+        self._lines[name].append(f"{name}{_braces(zip(family.labels, labels, strict=True))} {value!r}")
 
-    def add_histogram(self, name: str, found: Histogram, *labels: str) -> None:
-        said = list(zip(self._families[name].labels, labels, strict=True))
+    def add_histogram(self, name: str, histogram: Histogram, *labels: str) -> None:
+        pairs = list(zip(self._families[name].labels, labels, strict=True))
         lines, below = self._lines[name], 0
-        for bound, count in zip((*map(_number, found.bounds), "+Inf"), found.counts, strict=True):
+        for bound, count in zip((*map(repr, histogram.bounds), "+Inf"), histogram.counts, strict=True):
             below += count
-            lines.append(f"{name}_bucket{_braces([*said, ('le', bound)])} {below}")
-        lines += [f"{name}_sum{_braces(said)} {_number(found.total)}", f"{name}_count{_braces(said)} {below}"]
+            lines.append(f"{name}_bucket{_braces([*pairs, ('le', bound)])} {below}")
+        lines += [f"{name}_sum{_braces(pairs)} {histogram.total!r}", f"{name}_count{_braces(pairs)} {below}"]
 
     def text(self) -> str:
         """The text for all metrics that have at least one sample."""
@@ -77,10 +77,6 @@ class Page:
 def _braces(labels: Iterable[tuple[str, str]]) -> str:
     inside = ",".join(f'{name}="{value.translate(_ESCAPES)}"' for name, value in labels)
     return f"{{{inside}}}" if inside else ""
-
-
-def _number(value: float) -> str:
-    return repr(value)
 
 
 def _help(text: str) -> str:

@@ -1,4 +1,4 @@
-"""The types for the examination of a host: the facts that were gathered, and the findings."""
+"""The input and the output of `smeg-cli doctor`: the facts about a host, and the findings."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Port = tuple[str, int]
 class State(StrEnum):
     GOOD = "good"
     WARNING = "warning"
-    """It works or may work, but is worth a look."""
+    """It works or may work, but deserves attention."""
     WRONG = "wrong"
     UNKNOWN = "unknown"
     """This could not be found out here."""
@@ -40,7 +40,7 @@ class Daemon:
     problems: tuple[tuple[str, str], ...] = ()
     """Each has a message and a hint."""
     notes: tuple[tuple[str, str], ...] = ()
-    """Things to know although nothing is wrong. Each has a message and a hint."""
+    """Each has a message and a hint."""
     backends: frozenset[str] = frozenset()
     """The backends of its interfaces. They work, whatever this process can see."""
     serves: tuple[str, ...] = ()
@@ -49,7 +49,7 @@ class Daemon:
     """The names of its interfaces, each with its UDP port."""
     is_client: bool = False
     """Whether it is a client in all of its meshes."""
-    dialled: tuple[int, ...] = ()
+    member_ports: tuple[int, ...] = ()
     """The UDP ports of other members."""
     zone: str = ""
     """A zone for which it answers DNS queries. Empty if there is none."""
@@ -67,7 +67,7 @@ class MeshTest:
     results: tuple[Mapping[str, Any], ...] = ()
     """For each member: its name as `member`, and whether `tcp`, `udp` and `ping` arrived. Tests that it could not do
     are missing."""
-    silent: tuple[str, ...] = ()
+    unanswered: tuple[str, ...] = ()
     """Members that were asked and have not answered."""
     too_old: tuple[str, ...] = ()
     """Members whose release does not have this test."""
@@ -117,7 +117,7 @@ class Facts:
     """Whether the kernel's clock is synchronised."""
     wall: float = 0.0
     """seconds since 1970."""
-    slow: tuple[str, bool] = ("", False)
+    slow_program: tuple[str, bool] = ("", False)
     """The version of the wireguard-go that is in use here, or would be, if it is a slow one, and whether this host also
     has a fast one."""
     installed: float = 0.0
@@ -133,20 +133,20 @@ class Facts:
     """The active firewalls."""
     rules_removed: bool = False
     """Whether systemd-networkd removes the routing rules of the meshes."""
-    unreadable: tuple[str, ...] = ()
+    firewall_errors: tuple[str, ...] = ()
     """The reasons why firewalls could not be read. Mostly a permission is missing."""
     names: Mapping[str, str] = field(default_factory=dict)
     """For each host name in an endpoint, the reason why it cannot be resolved. Empty if it can."""
     unasked: str | None = None
     """The reason why this host's resolver does not ask the daemon for names. Empty if it does, None if the daemon
     serves none."""
-    codes: int = 0
+    code_port: int = 0
     """The TCP port at which others can use a short code of this host. 0 if there is none."""
     daemon: Daemon | None = None
     silent: Problem | None = None
     """The reason why no daemon answers, if none does."""
 
     @property
-    def forbidden(self) -> bool:
+    def access_denied(self) -> bool:
         """Whether a daemon may be running that this user is not allowed to ask."""
         return self.silent is not None and self.silent.code == "no-permission"

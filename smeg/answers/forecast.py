@@ -32,12 +32,12 @@ def forecast(
     for view in views.values():
         for message in _snapshots(view, frozenset(without)):
             table.handle(message, 0.0)
-    routes = {said.mesh: said for said in table.settle(0.0) if isinstance(said, m.RoutesChanged)}
+    routes = {message.mesh: message for message in table.settle(0.0) if isinstance(message, m.RoutesChanged)}
     return Forecast(table, routes)
 
 
 def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:
     liveness = view.liveness or m.LivenessChanged(view.id, 0, 0, None, frozenset())
     liveness = replace(liveness, pruned=liveness.pruned | without)
-    said = (view.started, view.authority, view.members, view.annexes, view.admitted)
-    return [liveness, *(message for message in said if message is not None)]
+    snapshots = (view.started, view.authority, view.members, view.annexes, view.admitted)
+    return [liveness, *(message for message in snapshots if message is not None)]

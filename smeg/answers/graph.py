@@ -92,14 +92,14 @@ def graph_of(meshes: Iterable[Row], members: Mapping[str, Sequence[Row]], routes
     be older."""
     graph = Graph()
     ids: dict[str, str] = {}
-    places: dict[str, set[str]] = {}
+    meshes_of: dict[str, set[str]] = {}
     for mesh in meshes:
         mesh_id, name = str(mesh.get("id", "")), str(mesh.get("name", ""))
         ids.setdefault(name, graph.add(Node(f"mesh {mesh_id}", Kind.MESH, name)))
         for row in members.get(mesh_id, ()):
             key = _member(graph, row, f"mesh {mesh_id}")
-            places.setdefault(key, set()).add(mesh_id)
-    for key, found in places.items():
+            meshes_of.setdefault(key, set()).add(mesh_id)
+    for key, found in meshes_of.items():
         if len(found) > 1:
             graph.mark(key, "bridge")
     for route in routes:
@@ -115,7 +115,7 @@ def _member(graph: Graph, row: Row, mesh: str) -> str:
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
     via = row.get("via")
-    relays = [str(one.get("node", "")) for one in via if isinstance(one, dict)] if isinstance(via, list) else []
+    relays = [str(item.get("node", "")) for item in via if isinstance(item, dict)] if isinstance(via, list) else []
     if kind is Kind.CLIENT and relays:
         relay = f"node {relays[0]}"
         if relay not in graph.nodes:
@@ -124,10 +124,10 @@ def _member(graph: Graph, row: Row, mesh: str) -> str:
     else:
         graph.join(mesh, key, Link.MEMBER)
     services = row.get("services")
-    for said in services if isinstance(services, list) else ():
-        if isinstance(said, dict):
-            words = f"{said.get('name', '')} {said.get('protocol', '')}/{said.get('port', '')}"
-            graph.join(key, graph.add(Node(f"service {words} {key}", Kind.SERVICE, words)), Link.ADVERTISEMENTS)
+    for service in services if isinstance(services, list) else ():
+        if isinstance(service, dict):
+            title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
+            graph.join(key, graph.add(Node(f"service {title} {key}", Kind.SERVICE, title)), Link.ADVERTISEMENTS)
     return key
 
 
@@ -152,8 +152,8 @@ def _route(graph: Graph, route: Row, ids: Mapping[str, str]) -> None:
         else:
             if prefix == _DEFAULT:
                 graph.mark(key, "exit")
-            words = "everything else" if prefix == _DEFAULT else prefix
-            graph.join(key, graph.add(Node(f"behind {prefix}", Kind.BEHIND, words)), Link.ADVERTISEMENTS)
+            label = "everything else" if prefix == _DEFAULT else prefix
+            graph.join(key, graph.add(Node(f"behind {prefix}", Kind.BEHIND, label)), Link.ADVERTISEMENTS)
 
 
 def _mesh(graph: Graph, name: str, ids: Mapping[str, str]) -> str:
@@ -161,4 +161,4 @@ def _mesh(graph: Graph, name: str, ids: Mapping[str, str]) -> str:
 
 
 def _texts(value: Any) -> list[str]:
-    return [str(one) for one in value] if isinstance(value, list) else []
+    return [str(item) for item in value] if isinstance(value, list) else []

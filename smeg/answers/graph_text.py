@@ -62,8 +62,8 @@ def dot(graph: Graph) -> str:
     for key, node in graph.nodes.items():
         style = f", style={_dot_style(node)}" if _dot_style(node) else ""
         label = "\\n".join(_dot_text(line) for line in _lines(node))
-        look = f'shape={_DOT_SHAPES[node.kind]}, color="{_colour(node)}"{style}'
-        lines.append(f'  {names[key]} [label="{label}", {look}];')
+        attributes = f'shape={_DOT_SHAPES[node.kind]}, color="{_colour(node)}"{style}'
+        lines.append(f'  {names[key]} [label="{label}", {attributes}];')
     for edge in graph.edges.values():
         label = f', label="{_dot_text(edge.label)}"' if edge.label else ""
         lines.append(f"  {names[edge.start]} -> {names[edge.end]} [{_DOT_LINES[edge.kind]}{label}];")
@@ -94,8 +94,8 @@ def _names(graph: Graph) -> dict[str, str]:
 
 def _lines(node: Node) -> list[str]:
     """The lines of text in a node: its name, then its marks and its state."""
-    said = [*node.marks, *([node.state] if node.state not in ("", "alive") else [])]
-    return [node.label, *([f"({', '.join(said)})"] if said else [])]
+    details = [*node.marks, *([node.state] if node.state not in ("", "alive") else [])]
+    return [node.label, *([f"({', '.join(details)})"] if details else [])]
 
 
 def _colour(node: Node) -> str:

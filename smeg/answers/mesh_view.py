@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from ipaddress import IPv6Address
 from typing import TypeVar
 
 from smeg import messages as m
@@ -11,9 +12,11 @@ from smeg.answers.path_history import PathHistory
 from smeg.core import Message
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import node_id
+from smeg.documents.annexes import Annex
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.errors import LocalError, Problem
+from smeg.documents.records import Member, Route
+from smeg.errors import LocalError
 from smeg.local.authority import find_member, members_called
 from smeg.membership.namesakes import first_named
 from smeg.messages.paths import LOCALHOST
@@ -21,6 +24,7 @@ from smeg.model.device import DeviceState, Handshake, Quality
 from smeg.model.gone import Gone
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
+from smeg.model.static_clients import StaticClient, static_clients
 
 V = TypeVar("V")
 SHORT = 12
@@ -38,46 +42,44 @@ class MeshView:
     epoch: int = 0
     started: m.MeshStarted | None = None
     members: m.MembersChanged | None = None
-    admins: int = 1
-    """The number of admins."""
+    admin_count: int = 1
     authority: m.AuthorityChanged | None = None
     liveness: m.LivenessChanged | None = None
     annexes: m.AnnexesChanged | None = None
     admitted: m.Admitted | None = None
-    root: bytes = b""
+    digest: bytes = b""
     """The digest of the replica."""
     agreed: m.Agreed | None = None
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
     plan: DeviceState | None = None
-    taken_port: int = 0
+    busy_port: int = 0
     """The UDP port of the mesh, if another program uses it. Otherwise 0."""
     handshakes: dict[bytes, Handshake] = field(default_factory=dict)
-    silent: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
+    silent_tunnels: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
     """Members whose tunnels do not answer."""
-    hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """Members with another path than the one that follows from the list of members, and the neighbour that gets the
-    packets."""
+    next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
+    """The neighbour that gets the packets for a member, where that is not the default path."""
     tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels("", 0))
     """Members whose packets may take the gossip connection."""
 
     role_reason: str = ""
-    """The reason for this node's role, if its record does not tell it."""
-    dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Members with a tunnel by agreement."""
-    narrow: frozenset[NodeKey] = frozenset()
-    """Members whose packets take the gossip connection because only small ones get through by UDP."""
+    """The reason for this node's role, if its record does not contain it."""
+    direct_tunnels: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
+    """The members with which this node has negotiated a direct tunnel."""
+    small_udp_only: frozenset[NodeKey] = frozenset()
+    """The members that are reached over TCP, because only small packets get through by UDP."""
     history: PathHistory = field(default_factory=PathHistory)
     gone: Gone = field(default_factory=Gone)
     preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys("", 0))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
     """The endpoints at which short codes of members were answered, by CURVE key."""
-    measured: Mapping[NodeKey, Quality] = field(default_factory=dict)
+    path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
 
-    def hear(self, message: Message, node: NodeKey, wall: int = 0) -> None:
-        """Take in a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
-        self.history.hear(message, wall)
+    def update(self, message: Message, node: NodeKey, wall: int = 0) -> None:
+        """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
+        self.history.update(message, wall)
         match message:
             case m.MeshStarted():
                 self.started = message
@@ -88,7 +90,7 @@ class MeshView:
                 own = message.members.get(node)
                 self.address = str(own.address) if own is not None else self.address
             case m.AuthorityChanged():
-                self.authority, self.admins = message, len({admin.key for admin in message.admins})
+                self.authority, self.admin_count = message, len({admin.key for admin in message.admins})
             case m.LivenessChanged():
                 self.liveness = message
             case m.AnnexesChanged():
@@ -102,22 +104,23 @@ class MeshView:
             case m.RoleFound():
                 self.role_reason = message.why
             case m.RootChanged():
-                self.root = message.root
+                self.digest = message.root
             case m.Agreed():
                 self.agreed = message
             case m.EpochSeen():
                 self.epoch = message.epoch
             case m.DeviceReady():
                 self.interface, self.backend = message.interface, message.backend
-                self.taken_port = message.taken
+                self.busy_port = message.taken
             case m.DeviceApplied():
                 self.plan = message.plan
             case m.HandshakesSeen():
                 self.handshakes = dict(message.handshakes)
             case m.TunnelsSeen():
-                self.silent = message.silent
+                self.silent_tunnels = message.silent
             case m.PathsChanged():
-                self.hops, self.dialled, self.narrow = message.hops, message.dialled, message.narrow
+                self.next_hops, self.direct_tunnels = message.hops, message.dialled
+                self.small_udp_only = message.narrow
             case m.TcpTunnels():
                 self.tcp = message
             case m.PresharedKeys():
@@ -125,7 +128,7 @@ class MeshView:
             case m.MembersFoundAt():
                 self.found_at = message.places
             case m.PathsMeasured():
-                self.measured = message.paths
+                self.path_quality = message.paths
 
     @property
     def table(self) -> Members:
@@ -137,11 +140,11 @@ class MeshView:
         """The IPv4 network of the mesh."""
         return network_of(self.id, self.authority.evicts.values() if self.authority is not None else ())
 
-    def by_tcp(self, key: NodeKey) -> bool:
+    def uses_tcp(self, key: NodeKey) -> bool:
         """Whether WireGuard sends packets for a member over the gossip connection."""
         port, member = self.tcp.all().get(key), self.table.get(key)
-        seen = self.handshakes.get(member.standing.wireguard) if port is not None and member is not None else None
-        return seen is not None and seen.endpoint == Endpoint(LOCALHOST, port or 0)
+        handshake = self.handshakes.get(member.standing.wireguard) if port is not None and member is not None else None
+        return handshake is not None and handshake.endpoint == Endpoint(LOCALHOST, port or 0)
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
@@ -156,23 +159,46 @@ class MeshView:
         """The state of a member: `alive`, `daemon-down` or `pruned`."""
         return "pruned" if key in self.pruned else "daemon-down" if key in self.down else "alive"
 
-    def name_problems(self, node: NodeKey) -> list[Problem]:
-        """Problems with this node's name and alias. Each leads to another member if that one has it as its alias. If
-        two members have the same alias, the lower key counts."""
-        own = self.table.get(node)
-        if own is None:
-            return []
-        found: list[Problem] = []
-        for kind, label in (("alias", own.record.card.alias), ("name", own.record.name)):
-            claimed = [key for key, member in self.table.table.items() if label and member.record.card.alias == label]
-            holder = min(claimed, default=node)
-            if holder != node:
-                message = (
-                    f"in {self.name}, the {kind} of this node ({label}) is also the alias of {self.called(holder)}"
-                )
-                hint = f"the name leads there; choose another alias with `smeg-cli put-alias {self.name} ALIAS`"
-                found.append(Problem(f"{kind}-taken", message, hint))
-        return found
+    def member_states(self) -> Iterator[tuple[Member, str]]:
+        """Each member with its state, including the quarantined ones."""
+        for member in self.table.values():
+            yield member, self.state_of(member.key)
+        for member in self.quarantined:
+            yield member, "quarantined"
+
+    @property
+    def quarantined(self) -> Collection[Member]:
+        return self.members.quarantined.values() if self.members is not None else ()
+
+    @property
+    def leader(self) -> NodeKey | None:
+        return self.liveness.leader if self.liveness is not None else None
+
+    @property
+    def listen_port(self) -> int | None:
+        """The UDP port of the interface. None until it is set up."""
+        return self.plan.listen_port if self.plan is not None else None
+
+    @property
+    def chosen_routes(self) -> tuple[Route, ...]:
+        return self.routes.routes if self.routes is not None else ()
+
+    @property
+    def member_annexes(self) -> Mapping[NodeKey, Mapping[str, Annex]]:
+        return self.annexes.annexes if self.annexes is not None else {}
+
+    def static_clients(self, wall: int) -> Mapping[IPv6Address, tuple[NodeKey, StaticClient]]:
+        """The devices without a daemon by address, each with the peer that serves it."""
+        return static_clients(self.id, self.table, self.member_annexes, wall)
+
+    @property
+    def reference(self) -> dict[str, str]:
+        """The fields by which an answer refers to this mesh."""
+        return {"name": self.name, "id": self.id}
+
+    def node_reference(self, key: NodeKey) -> dict[str, str]:
+        """The fields by which an answer refers to a node."""
+        return {"node": node_id(key), "name": self.called(key)}
 
     def called(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""
@@ -187,14 +213,14 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
     if not found:
         known = ", ".join(sorted(names.values()))
-        none = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
-        hint = f"this node is in {known}" if known else none
+        how_to_join = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
+        hint = f"this node is in {known}" if known else how_to_join
         raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
     if len(found) > 1:
-        could = ", ".join(f"{names[mesh]} ({mesh[:12]})" for mesh in sorted(found))
-        one_name = len({names[mesh] for mesh in found}) == 1
-        hint = f"give the id instead, such as {min(found)[:12]}" if one_name else "type the whole name, or the id"
-        raise LocalError("ambiguous-mesh", f"{text!r} could be any of {could}", hint)
+        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT]})" for mesh in sorted(found))
+        same_name = len({names[mesh] for mesh in found}) == 1
+        hint = f"give the id instead, such as {min(found)[:SHORT]}" if same_name else "type the whole name, or the id"
+        raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
     return values[found[0]]
 
 
@@ -204,10 +230,10 @@ def find_places(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView
     everybody = {key: member for view in views.values() for key, member in view.table.items()}
     dead = {key for view in views.values() for key in view.pruned}
     try:
-        called = {member.key: member for member in members_called(everybody, text)}
+        matches = {member.key: member for member in members_called(everybody, text)}
     except LocalError as error:
         raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), error) from None
-    living = {key: member for key, member in called.items() if key not in dead}
-    first = first_named(everybody, living or called)
-    key = find_member({key: called[key] for key in first}, text, dead).key
+    living = {key: member for key, member in matches.items() if key not in dead}
+    first = first_named(everybody, living or matches)
+    key = find_member({key: matches[key] for key in first}, text, dead).key
     return [(view, key) for view in views.values() if key in view.table]

@@ -1,7 +1,7 @@
 """The names of all metrics, by the conventions of Prometheus, with their meanings, units and labels.
 
-The table in `docs/metrics.md` is made from this file. A label has few values, such as a mesh, a role or a reason, or
-their number is limited where they are counted. It is never a member or an address.
+A new metric needs a row here and a `page.add` in `metrics.py`. The table in `docs/metrics.md` is the output of `table`.
+A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ DROPPED = (
 )  # fmt: skip
 """The reasons for which messages are dropped."""
 GOSSIP = (
-    *(f"{what}-{way}:{channel.name.lower()}" for what in ("messages", "bytes") for way in ("in", "out")
+    *(f"{unit}-{direction}:{channel.name.lower()}" for unit in ("messages", "bytes") for direction in ("in", "out")
       for channel in Channel),
     *(f"dropped-{reason}" for reason in DROPPED),
     *(f"handshakes-{verdict}" for verdict in ("allow", "broken", "deny", "later")),

@@ -23,10 +23,10 @@ from smeg.model.device import KINDS, Handshake
 
 LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 """The upper bounds of the histogram's buckets, in seconds."""
-RECENT = 180.0
+RECENT_HANDSHAKE = 180.0
 """seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
 of its paper)."""
-MOST_REASONS = 64
+MAX_LABEL_VALUES = 64
 """values of a label that other nodes can influence. Further ones are counted as `other`."""
 
 
@@ -49,12 +49,10 @@ class Queue:
 
 
 @dataclass(slots=True)
-class _OfMesh:
-    """The counts of one mesh."""
-
-    leaders: int = 0
-    routes: int = 0
-    failures: int = 0
+class _MeshCounters:
+    leader_changes: int = 0
+    route_changes: int = 0
+    device_failures: int = 0
     latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BOUNDS))
     operations: Mapping[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS.values(), 0))
     received: int = 0
@@ -63,44 +61,47 @@ class _OfMesh:
 
 class Metrics:
     def __init__(self) -> None:
-        self._meshes: dict[str, _OfMesh] = {}
+        self._meshes: dict[str, _MeshCounters] = {}
         self._alarms = Counter(dict.fromkeys(ALARMS, 0))
 
-    def hear(self, message: Message, view: MeshView | None) -> None:
+    def update(self, message: Message, view: MeshView | None) -> None:
         """`view` is the state of the message's mesh before this message, if this node is in that mesh."""
         if isinstance(message, m.Alarm):
             code = message.problem.code
-            self._alarms[code if code in self._alarms or len(self._alarms) < MOST_REASONS else "other"] += 1
+            self._alarms[code if code in self._alarms or len(self._alarms) < MAX_LABEL_VALUES else "other"] += 1
         if isinstance(message, m.MeshStopped):
             self._meshes.pop(message.mesh, None)
         if view is None:
             return
         match message:
             case m.LivenessChanged() if view.liveness is not None and message.leader != view.liveness.leader:
-                self._of(view).leaders += 1
+                self._counters(view).leader_changes += 1
             case m.Detected():
                 for seconds in message.after:
-                    self._of(view).latency.observe(seconds)
+                    self._counters(view).latency.observe(seconds)
             case m.RoutesChanged() if view.routes is not None and message.routes != view.routes.routes:
-                self._of(view).routes += 1
+                self._counters(view).route_changes += 1
             case m.DeviceApplied():
-                self._of(view).operations = message.operations
+                self._counters(view).operations = message.operations
             case m.DeviceFailed():
-                self._of(view).failures += 1
+                self._counters(view).device_failures += 1
             case m.HandshakesSeen():
-                self._relayed(self._of(view), message.handshakes, view.handshakes)
+                self._count_traffic(self._counters(view), message.handshakes, view.handshakes)
 
-    def _of(self, view: MeshView) -> _OfMesh:
-        return self._meshes.setdefault(view.id, _OfMesh())
+    def _counters(self, view: MeshView) -> _MeshCounters:
+        return self._meshes.setdefault(view.id, _MeshCounters())
 
-    def _relayed(self, mesh: _OfMesh, now: Mapping[bytes, Handshake], before: Mapping[bytes, Handshake]) -> None:
-        """Add the bytes that were transferred since the last look. WireGuard counts from zero again when a peer is
-        removed and added."""
-        for key, seen in now.items():
-            known = before.get(key)
-            same = known is not None and known.received <= seen.received and known.sent <= seen.sent
-            mesh.received += seen.received - (known.received if same and known is not None else 0)
-            mesh.sent += seen.sent - (known.sent if same and known is not None else 0)
+    def _count_traffic(
+        self, mesh: _MeshCounters, new: Mapping[bytes, Handshake], old: Mapping[bytes, Handshake]
+    ) -> None:
+        """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""
+        for key, current in new.items():
+            mesh.received += current.received
+            mesh.sent += current.sent
+            previous = old.get(key)
+            if previous is not None and previous.received <= current.received and previous.sent <= current.sent:
+                mesh.received -= previous.received
+                mesh.sent -= previous.sent
 
     def page(
         self,
@@ -114,45 +115,45 @@ class Metrics:
         """The page with all metrics, as text. `status` is the daemon's answer to `status`. `queues` has the inboxes by
         the names of their actors."""
         page = Page(FAMILIES)
-        _daemon(page, status, process)
+        _add_daemon(page, status, process)
         for code, count in sorted(self._alarms.items()):
             page.add("smegmesh_alarms_total", count, code)
         for view in sorted(views, key=lambda view: view.id):
-            self._mesh(page, node, view)
-        _gossip(page, {**dict.fromkeys(GOSSIP, 0), **gossip})
+            self._add_mesh(page, node, view)
+        _add_gossip(page, {**dict.fromkeys(GOSSIP, 0), **gossip})
         for actor, queue in sorted(queues.items()):
             page.add("smegmesh_queue_messages", queue.waiting, actor)
             page.add("smegmesh_queue_dropped_total", queue.dropped, actor)
         return page.text()
 
-    def _mesh(self, page: Page, node: NodeKey, view: MeshView) -> None:
-        name, counts = label(view.name, view.id), self._of(view)
+    def _add_mesh(self, page: Page, node: NodeKey, view: MeshView) -> None:
+        name, counts = _mesh_label(view.name, view.id), self._counters(view)
         page.add("smegmesh_mesh_state", 1, name, view.state)
-        for (role, state), count in sorted(_members(view).items()):
+        members = Counter((member.role.value, state) for member, state in view.member_states())
+        for (role, state), count in sorted(members.items()):
             page.add("smegmesh_members", count, name, role, state)
-        for path, count in PathReport(view, node).kinds().items():
+        for path, count in PathReport(view, node).count_by_kind().items():
             page.add("smegmesh_member_paths", count, name, path)
-        page.add("smegmesh_leads", int(view.liveness is not None and view.liveness.leader == node), name)
-        page.add("smegmesh_leader_changes_total", counts.leaders, name)
+        page.add("smegmesh_leads", int(view.leader == node), name)
+        page.add("smegmesh_leader_changes_total", counts.leader_changes, name)
         page.add("smegmesh_epoch", view.epoch, name)
         page.add_histogram("smegmesh_detection_latency_seconds", counts.latency, name)
         for operation, count in sorted(counts.operations.items()):
             page.add("smegmesh_device_operations_total", count, name, operation)
-        page.add("smegmesh_device_failures_total", counts.failures, name)
-        _tunnels(page, name, view.handshakes.values())
+        page.add("smegmesh_device_failures_total", counts.device_failures, name)
+        _add_tunnels(page, name, view.handshakes.values())
         page.add("smegmesh_wireguard_bytes_total", counts.received, name, "received")
         page.add("smegmesh_wireguard_bytes_total", counts.sent, name, "sent")
-        prefixes = {route.prefix for route in view.routes.routes} if view.routes is not None else ()
-        page.add("smegmesh_routes", len(prefixes), name)
-        page.add("smegmesh_route_changes_total", counts.routes, name)
+        page.add("smegmesh_routes", len({route.prefix for route in view.chosen_routes}), name)
+        page.add("smegmesh_route_changes_total", counts.route_changes, name)
 
 
-def label(name: str, mesh: str) -> str:
+def _mesh_label(name: str, mesh: str) -> str:
     """The label of a mesh. The beginning of the id tells meshes of the same name apart."""
     return f"{name}@{mesh[:8]}"
 
 
-def _daemon(page: Page, status: Mapping[str, Any], process: Process) -> None:
+def _add_daemon(page: Page, status: Mapping[str, Any], process: Process) -> None:
     page.add("smegmesh_build_info", 1, __version__)
     page.add("smegmesh_uptime_seconds", status["uptime"])
     page.add("smegmesh_resident_memory_bytes", process.memory)
@@ -170,44 +171,35 @@ def _daemon(page: Page, status: Mapping[str, Any], process: Process) -> None:
         page.add("smegmesh_dns_queries_dropped_total", names["dropped"])
 
 
-def _members(view: MeshView) -> Counter[tuple[str, str]]:
-    found: Counter[tuple[str, str]] = Counter()
-    for key, member in view.table.table.items():
-        found[member.role.value, view.state_of(key)] += 1
-    for member in view.members.quarantined.values() if view.members is not None else ():
-        found[member.role.value, "quarantined"] += 1
-    return found
-
-
-def _gossip(page: Page, counters: Mapping[str, int]) -> None:
-    """Add the counters of the transport, which are called by its own names."""
+def _add_gossip(page: Page, counters: Mapping[str, int]) -> None:
+    """Add the counters of the transport. Their names have the form `GROUP-DETAIL` or `GROUP-DETAIL:KIND`."""
     reasons = 0
     other = 0
     for name, count in sorted(counters.items()):
-        what, _, kind = name.partition(":")
-        way, direction = what.partition("-")[::2]
-        if kind and way in ("messages", "bytes"):
-            family = "smegmesh_messages_total" if way == "messages" else "smegmesh_message_bytes_total"
-            page.add(family, count, direction, kind)
-        elif way == "dropped" and reasons < MOST_REASONS:
+        counter, _, kind = name.partition(":")
+        group, detail = counter.partition("-")[::2]
+        if kind and group in ("messages", "bytes"):
+            family = "smegmesh_messages_total" if group == "messages" else "smegmesh_message_bytes_total"
+            page.add(family, count, detail, kind)
+        elif group == "dropped" and reasons < MAX_LABEL_VALUES:
             reasons += 1
-            page.add("smegmesh_messages_dropped_total", count, direction)
-        elif way == "dropped":
+            page.add("smegmesh_messages_dropped_total", count, detail)
+        elif group == "dropped":
             other += count
-        elif way == "handshakes":
-            page.add("smegmesh_connection_handshakes_total", count, direction)
-        elif what in ("connections-in", "connections-out"):
-            page.add("smegmesh_connections", count, direction)
-        elif what == "connections-cut":
+        elif group == "handshakes":
+            page.add("smegmesh_connection_handshakes_total", count, detail)
+        elif counter in ("connections-in", "connections-out"):
+            page.add("smegmesh_connections", count, detail)
+        elif counter == "connections-cut":
             page.add("smegmesh_connections_cut_total", count)
     if other:
         page.add("smegmesh_messages_dropped_total", other, "other")
 
 
-def _tunnels(page: Page, mesh: str, handshakes: Iterable[Handshake]) -> None:
+def _add_tunnels(page: Page, mesh: str, handshakes: Iterable[Handshake]) -> None:
     seen = [handshake.age for handshake in handshakes]
     ages = sorted(age for age in seen if age is not None)
-    recent = sum(1 for age in ages if age <= RECENT)
+    recent = sum(1 for age in ages if age <= RECENT_HANDSHAKE)
     for state, count in (("recent", recent), ("old", len(ages) - recent), ("never", len(seen) - len(ages))):
         page.add("smegmesh_wireguard_peers", count, mesh, state)
     if ages:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.path_reports import PathReport, some
+from smeg.answers.path_reports import DEFAULT_PORT, PathReport
+from smeg.answers.problems import cut_off
+from smeg.answers.wording import first_few, with_and
 from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -14,35 +16,47 @@ from smeg.messages import KeysOnlyHere
 from smeg.messages.paths import Lack
 from smeg.model.load_sharing import DEFAULT
 
-DEFAULT_PORT = 51820
 MESH_ADDRESSES_OPEN = "mesh-addresses-open"
 """The code of the note that hosts outside all meshes can reach this host at its mesh addresses."""
 
 
 def notes(views: Collection[MeshView], keys: KeysOnlyHere, is_exit: bool, ipv4: bool = False) -> list[Problem]:
     """`keys` are the keys that exist in no backup. `ipv4`: exits carry IPv4, too."""
-    alone = sorted(view.name for view in views if view.id in keys.meshes and view.admins < 2)
-    makers = sorted(view.name for view in views if view.id in keys.roots and view.admins > 1)
-    found = [_one_copy("admin", alone, "invite or evict members")] if alone else []
-    found += [_one_copy("root", makers, "add admins")] if makers else []
-    found += [_ipv4_direct(view) for view in views if _uses_exit(view) and not ipv4]
+    only_admin = sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2)
+    only_root = sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1)
+    found = [_key_without_backup("admin", only_admin, "invite or evict members")] if only_admin else []
+    found += [_key_without_backup("root", only_root, "add admins")] if only_root else []
+    using_exit = [view for view in views if any(route.prefix == DEFAULT for route in view.chosen_routes)]
+    found += [_ipv4_direct(view) for view in using_exit if not ipv4]
     found += [note for view in views for note in _relays_can_read(view)]
-    found += [_port_taken(view) for view in views if view.taken_port and view.plan is not None]
+    found += [_port_busy(view) for view in views if view.busy_port and view.plan is not None]
     found += [_NO_ML_KEM] if any(view.preshared.lacks is Lack.UNSUPPORTED for view in views) else []
     return [*found, _IPV6_EXIT] if is_exit and not ipv4 else found
 
 
-def _one_copy(kind: str, meshes: Sequence[str], lost: str) -> Problem:
-    """A note about keys that exist only here. `lost` says what nobody can do without them."""
-    *most, last = meshes
-    keys = f"the {kind} keys of {', '.join(most)} and {last} exist" if most else f"the {kind} key of {last} exists"
-    message = f"{keys} only on this machine; if {'they are' if most else 'it is'} lost, nobody can {lost}"
+def member_notes(view: MeshView, node: NodeKey) -> list[Problem]:
+    """Notes about the other members of a mesh."""
+    return [*_udp_blocked(view, node), *_alone(view, node), *_absent_members(view), *shared_name(view, node)]
+
+
+def _alone(view: MeshView, node: NodeKey) -> list[Problem]:
+    """A note for a peer to which no other member answers. They may be switched off, so this need not be a problem."""
+    others = [key for key in view.table if key != node]
+    if node not in view.table or not others or any(key not in view.pruned for key in others) or cut_off(view, node):
+        return []
+    hint = (
+        "if they are running and have new addresses, run `smeg-cli up` on an admin's machine, and on the others the "
+        "command that it prints"
+    )
+    return [Problem("alone", f"no other member of {view.name} answers", hint)]
+
+
+def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
+    several = len(meshes) > 1
+    keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
+    message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
     hint = "create a backup with `smeg-cli backup FILE`, and keep it on another machine"
     return Problem("admin-key-only-here", message, hint)
-
-
-def _uses_exit(view: MeshView) -> bool:
-    return view.routes is not None and any(route.prefix == DEFAULT for route in view.routes.routes)
 
 
 def _ipv4_direct(view: MeshView) -> Problem:
@@ -55,35 +69,34 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
     """A note if another living member has the same name as this node."""
     own, table = view.table.get(node), view.table.table
     name = own.record.name if own is not None else None
-    same = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
-    if not set(same) - {node}:
+    namesakes = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
+    if not set(namesakes) - {node}:
         return []
-    first = first_named(table, same)
+    first = first_named(table, namesakes)
     if first == [node]:
-        leads = "the name leads to this node, which had it first"
+        outcome = "the name leads to this node, which had it first"
     elif node in first:
-        leads = "the name may lead to either"
+        outcome = "the name may lead to either"
     else:
-        leads = "the name leads to that one, which had it first"
-    message = f"another member of {view.name} is called {name}, too, and {leads}"
+        outcome = "the name leads to that one, which had it first"
+    message = f"another member of {view.name} is called {name}, too, and {outcome}"
     return [Problem("name-shared", message, "give this one another name with `smeg-cli up --name NAME`")]
 
 
-def absent(view: MeshView) -> list[Problem]:
-    """Notes about members that are not alive. If no other member is, `path_reports.alone` says so."""
+def _absent_members(view: MeshView) -> list[Problem]:
+    """Notes about members that are not alive. If no other member is, `_alone` reports that."""
     if view.members is None or len(view.pruned) >= len(view.table) - 1:
         return []
-    silent, stopped = (sorted(map(view.called, keys)) for keys in (view.pruned, view.down))
-    surplus = sorted(member.record.name for member in view.members.quarantined.values())
+    quarantined = [member.record.name for member in view.quarantined]
     found = []
-    if silent:
-        hint = "switch on and connect what should run, and evict what is lost for good"
-        found.append(Problem("not-alive", f"no answer from {some(silent)} in {view.name}", hint))
-    if stopped:
-        message = f"smeg-node does not run on {some(stopped)} in {view.name}"
+    if view.pruned:
+        hint = "start and connect the machines that should run, and evict those that are gone permanently"
+        found.append(Problem("not-alive", f"no answer from {_names(view, view.pruned)} in {view.name}", hint))
+    if view.down:
+        message = f"smeg-node does not run on {_names(view, view.down)} in {view.name}"
         found.append(Problem("not-alive", message, "start it there with `smeg-cli up`"))
-    if surplus:
-        message = f"no traffic for {some(surplus)} in {view.name}: their invitation was used too often"
+    if quarantined:
+        message = f"no traffic for {first_few(quarantined)} in {view.name}: their invitation was used too often"
         found.append(Problem("not-alive", message, "evict the members that you did not invite"))
     return found
 
@@ -91,11 +104,11 @@ def absent(view: MeshView) -> list[Problem]:
 def _relays_can_read(view: MeshView) -> list[Problem]:
     """A note if relays decrypt the packets of some members."""
     table = view.table
-    read = Relays(table, view.pruned).all_read() if table.rings.clients else frozenset[NodeKey]()
-    if not read:
+    readable = Relays(table, view.pruned).all_read() if table.rings.clients else frozenset[NodeKey]()
+    if not readable:
         return []
-    older = [key for key in read if key in table.reading]
-    if len(older) == len(read):
+    older = [key for key in readable if key in table.reading]
+    if len(older) == len(readable):
         message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
         return [Problem("relays-can-read", message, "install this version of smegmesh there, or evict these members")]
     unable = [key for key in table.rings.peers if key in table.reading and key not in view.pruned]
@@ -105,41 +118,36 @@ def _relays_can_read(view: MeshView) -> list[Problem]:
 
 
 def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
-    return some(sorted(view.called(key) for key in keys))
+    return first_few(map(view.called, keys))
 
 
-def _port_taken(view: MeshView) -> Problem:
-    port = view.plan.listen_port if view.plan is not None else 0
-    message = f"another program uses UDP port {view.taken_port}, so {view.name} uses port {port} for now"
+def _port_busy(view: MeshView) -> Problem:
+    port = view.listen_port
+    message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port} for now"
     hint = f"open UDP port {port} in your firewall; or end that program (`ss -lunp` shows it) and restart smeg-node"
     return Problem("port-taken", message, hint)
 
 
-def udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
+def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
     """Notes if packets take the gossip connection because UDP is blocked, or lets only small packets through."""
     paths = PathReport(view, node).all() if view.tcp.all() else {}
-    used = sorted((view.called(key), key) for key, path in paths.items() if path.kind == "tcp")
-    narrow = [name for name, key in used if key in view.narrow]
-    notes = []
-    if narrow:
-        message = (
-            f"only small UDP packets get through between this host and {some(narrow)}; TCP is used, which is slower"
-        )
+    over_tcp = {key for key, path in paths.items() if path.kind == "tcp"}
+    found = []
+    if small := _names(view, over_tcp & view.small_udp_only):
+        message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
         hint = (
             "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically"
         )
-        notes = [Problem("small-packets", message, hint)]
-    found = [(name, key) for name, key in used if key not in view.narrow]
-    if not found:
-        return notes
-    name, key = found[0]
-    message = f"UDP is blocked between this host and {some([each for each, _ in found])}; TCP is used, which is slower"
-    # If this node has not begun to use TCP, it was asked to by a member that reaches nobody by UDP.
-    places = view.table[key].record.wireguard if key in view.tcp.begun else ()
-    own = view.plan.listen_port if view.plan is not None else DEFAULT_PORT
-    where = f"{places[0].port} of {name}" if places else f"{own} of this host"
-    hint = f"open UDP port {where} in the firewalls between them; smeg-node then uses it automatically"
-    return [*notes, Problem("udp-blocked", message, hint)]
+        found.append(Problem("small-packets", message, hint))
+    if blocked := over_tcp - view.small_udp_only:
+        name, key = min((view.called(key), key) for key in blocked)
+        message = f"UDP is blocked between this host and {_names(view, blocked)}; TCP is used, which is slower"
+        # The side that began to use TCP could not reach the other side's port.
+        endpoints = view.table[key].record.wireguard if key in view.tcp.begun else ()
+        port = f"{endpoints[0].port} of {name}" if endpoints else f"{view.listen_port or DEFAULT_PORT} of this host"
+        hint = f"open UDP port {port} in the firewalls between them; smeg-node then uses it automatically"
+        found.append(Problem("udp-blocked", message, hint))
+    return found
 
 
 _NO_ML_KEM = Problem(

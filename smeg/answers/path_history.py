@@ -1,5 +1,4 @@
-"""Remembers the path to each member and when it changed, and at which endpoints a member was looked for without
-success."""
+"""Remembers the path to each member, when it changed, and which endpoints were tried without success."""
 
 from __future__ import annotations
 
@@ -13,10 +12,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 
 K = TypeVar("K")
-KEPT = 1024
-"""members for which this is remembered."""
-MOST = 16
-"""endpoints that are remembered for each member."""
+MAX_MEMBERS = 1024
+MAX_ENDPOINTS = 16
+"""per member."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +23,7 @@ class Path:
 
     kind: str
     """`self`, `direct`, `relay`, `tcp` or `none`."""
-    first: NodeKey | None
+    next_hop: NodeKey | None
     """The neighbour to which the packets are sent: the member itself or a relay. None if they are not sent at all,
     because the member is dead, or no relay is alive."""
 
@@ -46,7 +44,7 @@ class PathHistory:
     """The history of one mesh."""
 
     def __init__(self) -> None:
-        self.changed: dict[NodeKey, int] = {}
+        self.changed_at: dict[NodeKey, int] = {}
         """When the path to a member changed last, in seconds since 1970."""
         self.wireguard: dict[NodeKey, Attempts] = {}
         self.gossip: dict[bytes, Attempts] = {}
@@ -54,39 +52,39 @@ class PathHistory:
         self._silent: Mapping[NodeKey, m.Silence] = {}
         self._paths: Mapping[NodeKey, Path] = {}
 
-    def hear(self, message: Message, wall: int) -> None:
+    def update(self, message: Message, wall: int) -> None:
         """`wall` is in seconds since 1970."""
         match message:
             case m.TunnelsSeen():
                 before, self._silent = self._silent, message.silent
                 for key, silence in message.silent.items():
                     known = before[key].tried if key in before else ()
-                    for place in silence.tried:
-                        if place not in known:
-                            _note(self.wireguard, key, place, Attempt(wall, "no answer"))
+                    for endpoint in silence.tried:
+                        if endpoint not in known:
+                            _record(self.wireguard, key, endpoint, Attempt(wall, "no answer"))
             case m.LinkFailed():
-                _note(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
+                _record(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
     def compare(self, paths: Mapping[NodeKey, Path], wall: int) -> list[NodeKey]:
-        """Take in the present path to each member. Returns the members whose packets take another path than before.
-        Those that have died or are back are left out, because other events report them."""
+        """Store the present paths. Returns the members whose paths have changed. Members that have died or are back are
+        left out, because other events report them."""
         before, self._paths = self._paths, paths
         changed = [key for key, path in paths.items() if before.get(key, path) != path]
         for key in changed:
-            self.changed.pop(key, None)
-            self.changed[key] = wall
-        while len(self.changed) > KEPT:
-            del self.changed[next(iter(self.changed))]
-        return [key for key in changed if before[key].first is not None and paths[key].first is not None]
+            self.changed_at.pop(key, None)
+            self.changed_at[key] = wall
+        while len(self.changed_at) > MAX_MEMBERS:
+            del self.changed_at[next(iter(self.changed_at))]
+        return [key for key in changed if before[key].next_hop is not None and paths[key].next_hop is not None]
 
 
-def _note(known: dict[K, Attempts], key: K, place: Endpoint, attempt: Attempt) -> None:
+def _record(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attempt) -> None:
     """Add the newest attempt at the end. If there are too many, the oldest are removed."""
     attempts = known.pop(key, {})
-    attempts.pop(place, None)
-    attempts[place] = attempt
+    attempts.pop(endpoint, None)
+    attempts[endpoint] = attempt
     known[key] = attempts
-    if len(attempts) > MOST:
+    if len(attempts) > MAX_ENDPOINTS:
         del attempts[next(iter(attempts))]
-    if len(known) > KEPT:
+    if len(known) > MAX_MEMBERS:
         del known[next(iter(known))]

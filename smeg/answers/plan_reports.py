@@ -33,7 +33,7 @@ def describe(view: MeshView) -> dict[str, Any]:
     """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
     plan, names, routes = _applied(view), _names(view), view.routes
     return {
-        "mesh": {"name": view.name, "id": view.id},
+        "mesh": view.reference,
         "interface": view.interface,
         "public_key": wireguard_text(plan.public_key),
         "listen_port": plan.listen_port,
@@ -60,22 +60,23 @@ def changes(
 ) -> list[dict[str, Any]]:
     """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
     `LocalError`."""
-    now = _applied(view)
+    applied = _applied(view)
     chosen = (routes.routes, routes.own_routes) if routes is not None else ((), ())
     pruned = view.pruned | without
-    wish = View(view.id, own, view.table, pruned, chosen[0], now.listen_port, now.mtu, keepalive, chosen[1])
-    wish = replace(wish, behind=now.behind, rekeyed=_rekeyed(view, own, now))
+    inputs = View(view.id, own, view.table, pruned, chosen[0], applied.listen_port, applied.mtu, keepalive, chosen[1])
+    inputs = replace(inputs, behind=applied.behind, rekeyed=_rekeyed(view, own, applied))
 
     def choose(members: Sequence[Member]) -> list[Endpoint | None]:
         """Take the endpoints that the interface has. Names are not resolved here."""
-        peers = ((member, now.peers.get(member.standing.wireguard)) for member in members)
+        peers = ((member, applied.peers.get(member.standing.wireguard)) for member in members)
         return [p.endpoint if p is not None else next(iter(member.places), None) for member, p in peers]
 
-    then = wanted(wish, choose)
-    operations = difference(now, then, {key: peer.endpoint for key, peer in then.peers.items() if peer.endpoint}) \
-        if then is not None else ()  # fmt: skip
+    desired = wanted(inputs, choose)
+    if desired is None:
+        return []
+    endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
     names = _names(view)
-    return [_row(operation, now, names) for operation in operations]
+    return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
 
 
 def _applied(view: MeshView) -> DeviceState:
@@ -84,11 +85,11 @@ def _applied(view: MeshView) -> DeviceState:
     return view.plan
 
 
-def _rekeyed(view: MeshView, own: NodeKey, now: DeviceState) -> frozenset[NodeKey]:
+def _rekeyed(view: MeshView, own: NodeKey, applied: DeviceState) -> frozenset[NodeKey]:
     """The members whose former keys are still in use."""
     formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].standing.former) is not None)
-    ours = overlay_prefix(view.id) in now.own_routes
-    return frozenset(key for key, former in formers if (ours if key == own else former.wireguard in now.peers))
+    ours = overlay_prefix(view.id) in applied.own_routes
+    return frozenset(key for key, former in formers if (ours if key == own else former.wireguard in applied.peers))
 
 
 def _names(view: MeshView) -> dict[bytes, str]:
@@ -100,7 +101,7 @@ def _names(view: MeshView) -> dict[bytes, str]:
     }
 
 
-def _row(operation: Operation, now: DeviceState, names: Mapping[bytes, str]) -> dict[str, Any]:
+def _operation_row(operation: Operation, applied: DeviceState, names: Mapping[bytes, str]) -> dict[str, Any]:
     """One operation: its kind, its subject, and the prefixes that are gained and lost."""
     match operation:
         case SetInterface(listen_port, mtu):
@@ -114,16 +115,18 @@ def _row(operation: Operation, now: DeviceState, names: Mapping[bytes, str]) -> 
         case RemoveRoute(prefix, table):
             return _change("remove-route", table.value, loses=[str(prefix)])
         case RemovePeer(key):
-            gone = [str(plain(prefix)) for prefix in now.peers[key].allowed_ips] if key in now.peers else []
+            gone = [str(plain(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
             return _change("remove-peer", names.get(key) or wireguard_text(key), loses=gone)
         case SetPeer(peer):
-            before = now.peers.get(peer.public_key)
+            before = applied.peers.get(peer.public_key)
             had = set(before.allowed_ips) if before is not None else set()
             gains = [str(plain(prefix)) for prefix in peer.allowed_ips if prefix not in had]
             loses = [str(plain(prefix)) for prefix in sorted(had - set(peer.allowed_ips))]
-            what = "add-peer" if before is None else "set-peer"
-            return _change(what, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
+            kind = "add-peer" if before is None else "set-peer"
+            return _change(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
 
 
-def _change(what: str, subject: str, gains: list[str] | None = None, loses: list[str] | None = None) -> dict[str, Any]:
-    return {"operation": what, "subject": subject, "gains": gains or [], "loses": loses or []}
+def _change(
+    operation: str, subject: str, gains: list[str] | None = None, loses: list[str] | None = None
+) -> dict[str, Any]:
+    return {"operation": operation, "subject": subject, "gains": gains or [], "loses": loses or []}

@@ -1,7 +1,6 @@
-"""Checks whether packets of other members reach this host. Members have tested this by sending some. If packets do not
-arrive, it says what to do.
+"""Evaluates the test in which members send packets to this host, and says how to open the ports that they missed.
 
-If no member could test it, the answer names the active firewalls, and says how to open the ports.
+If no member could run the test, the finding names the active firewalls instead.
 """
 
 from __future__ import annotations
@@ -9,14 +8,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from smeg.answers.findings import Facts, Finding, Firewall, MeshTest, Port, State
+from smeg.answers.wording import with_and
 from smeg.config.configuration import Config
 
-ELSEWHERE = "no firewall on this host drops it, so open the port at the router, or in the cloud's rules for this host"
-KEPT = {
+OPEN_UPSTREAM = (
+    "no firewall on this host drops it, so open the port at the router, or in the cloud's rules for this host"
+)
+HOW_TO_PERSIST = {
     "nftables": "to keep the rules, add them to the file that sets up your firewall, such as /etc/nftables.conf",
     "iptables": "to keep the rules, save them with the program that sets up your firewall",
 }
-"""Firewalls that lose typed rules at the next start, and how to keep the rules."""
+"""Advice for the firewalls that lose their rules at a reboot."""
 
 
 def own_ports(facts: Facts, config: Config) -> list[Port]:
@@ -25,7 +27,7 @@ def own_ports(facts: Facts, config: Config) -> list[Port]:
     gossip = daemon.gossip_port if daemon is not None else config.gossip_port
     tunnels = {port for _, port in daemon.tunnels if port} if daemon is not None else set()
     found = [("tcp", gossip)] if gossip else []
-    found += [("tcp", facts.codes)] if facts.codes else []
+    found += [("tcp", facts.code_port)] if facts.code_port else []
     return [*found, *(("udp", port) for port in sorted(tunnels or {config.wireguard_port}))]
 
 
@@ -34,121 +36,122 @@ def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
     ports."""
     if _nobody_answers(facts):
         return set(own_ports(facts, config))
-    found = [each for test in facts.tests for each in _ways(test, facts, config)]
+    found = [each for test in facts.tests for each in _results(test, facts, config)]
     return {port for port, _, reached, missed in found if port is not None and missed and not reached}
 
 
 def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
-    findings = [finding for test in facts.tests for finding in _tested(test, facts, config)]
+    findings = [finding for test in facts.tests for finding in _test_findings(test, facts, config)]
     # Behind a router that translates addresses, members can test pings, but do not know which address to dial.
     if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
-        findings.append(_untested(facts, config))
-    yield from dict.fromkeys([*findings, *_outgoing(facts)])
+        findings.append(_untested_finding(facts, config))
+    yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
 
 
 def commands_to_open(facts: Facts, config: Config) -> list[str]:
     """The commands that open the own ports, for firewalls that may drop packets to them."""
     ports = own_ports(facts, config)
-    closing = _closing(facts)
+    closing = _blocking_firewalls(facts)
     return list(dict.fromkeys(command for each in closing for port in ports for command in each.ports.get(port, ())))
 
 
-def _closing(facts: Facts) -> list[Firewall]:
+def _blocking_firewalls(facts: Facts) -> list[Firewall]:
     """Firewalls that may keep members out. If no member answers, this includes firewalls that only drop what they
     list."""
     return [firewall for firewall in facts.firewalls if firewall.closes or _nobody_answers(facts)]
 
 
 def _nobody_answers(facts: Facts) -> bool:
-    return any(test.silent for test in facts.tests) and not any(test.results for test in facts.tests)
+    return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
 
 
-def _ways(test: MeshTest, facts: Facts, config: Config) -> Iterator[tuple[Port | None, str, list[str], list[str]]]:
-    """The results for each way in: its port (None for pings through the mesh), its name, the members whose packets
-    arrived, and the members whose packets did not."""
+def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[tuple[Port | None, str, list[str], list[str]]]:
+    """For each tested port, and for pings through the mesh: the port (None for pings), a label, the members whose
+    packets arrived, and the members whose packets did not."""
     gossip = facts.daemon.gossip_port if facts.daemon is not None else config.gossip_port
-    dialled = [] if config.is_client else [(("tcp", gossip), "tcp"), (("udp", test.port), "udp")]
-    for port, by in (*dialled, (None, "ping")):
+    ports = [] if config.is_client else [(("tcp", gossip), "tcp"), (("udp", test.port), "udp")]
+    for port, field in (*ports, (None, "ping")):
         label = f"{port[0].upper()} port {port[1]}" if port is not None else f"{test.interface} (pings)"
-        results = {result["member"]: result.get(by) for result in test.results}
+        results = {result["member"]: result.get(field) for result in test.results}
         reached, missed = ([name for name, found in results.items() if found is wanted] for wanted in (True, False))
         if reached or missed:
             yield port, label, reached, missed
 
 
-def _tested(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
+def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
     client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
     good: list[str] = []
-    for port, label, reached, missed in _ways(test, facts, config):
+    for port, label, reached, missed in _results(test, facts, config):
         if not missed:
             good.append(label)
             continue
-        message = f"what {_and(missed)} sent to {label} of this host did not arrive"
-        message += f", but what {_and(reached)} sent did" if reached else ""
+        message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
+        message += f", but those from {with_and(reached)} did" if reached else ""
         message += ", so this node can only be a client" if client and port is not None and not reached else ""
         names = [firewall.name for firewall in facts.firewalls]
-        message += f"; active here: {_and(names)}" if names else ""
-        soft = reached or client or port is None
-        yield Finding("firewall", State.WARNING if soft else State.WRONG, message, _remedy(facts, port, test.interface))
+        message += f"; active here: {with_and(names)}" if names else ""
+        is_minor = reached or client or port is None
+        yield Finding(
+            "firewall", State.WARNING if is_minor else State.WRONG, message, _how_to_open(facts, port, test.interface)
+        )
     if good:
-        members = _and([result["member"] for result in test.results])
-        yield Finding("firewall", State.GOOD, f"{members} reached {_and(good)} of this host")
+        members = with_and([result["member"] for result in test.results])
+        yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
     if any("ping" not in result for result in test.results):
         old = [result["member"] for result in test.results if "ping" not in result]
-        message = f"{_and(old)} cannot test yet whether pings through {test.interface} get here"
+        message = f"{with_and(old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
 
 
-def _remedy(facts: Facts, port: Port | None, interface: str) -> str:
+def _how_to_open(facts: Facts, port: Port | None, interface: str) -> str:
     found = {
         firewall.name: firewall.ports.get(port, ()) if port is not None else firewall.pings.get(interface, ())
         for firewall in facts.firewalls
     }
     if commands := [command for each in found.values() for command in each]:
-        return _typed("let it in with", commands, [name for name, each in found.items() if each])
-    if facts.unreadable:
-        return f"run this as root, to see the firewall of this host ({facts.unreadable[0]})"
-    return ELSEWHERE if port is not None else "`smeg-cli status` shows whether the tunnels work"
+        return _with_commands("let it in with", commands, [name for name, each in found.items() if each])
+    if facts.firewall_errors:
+        return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
+    return OPEN_UPSTREAM if port is not None else "`smeg-cli status` shows whether the tunnels work"
 
 
-def _untested(facts: Facts, config: Config) -> Finding:
+def _untested_finding(facts: Facts, config: Config) -> Finding:
     """The finding if no member has tested the ports. It depends on the active firewalls."""
-    names = [firewall.name for firewall in _closing(facts)] if not config.is_client else []
-    if facts.unreadable and not names:
-        message = f"cannot read the firewall rules: {facts.unreadable[0]}"
+    names = [firewall.name for firewall in _blocking_firewalls(facts)] if not config.is_client else []
+    if facts.firewall_errors and not names:
+        message = f"cannot read the firewall rules: {facts.firewall_errors[0]}"
         return Finding("firewall", State.UNKNOWN, message, "run this as root")
     if not names:
-        return Finding("firewall", State.GOOD, "no firewall of this host drops what no rule accepts")
+        return Finding("firewall", State.GOOD, "no firewall of this host drops packets by default")
     commands = commands_to_open(facts, config)
     if not commands:
-        return Finding("firewall", State.GOOD, f"{_and(names)} is active, and has rules for the ports of the mesh")
-    message = f"{_and(names)} is active, and {_why_untested(facts)}"
-    return Finding("firewall", State.UNKNOWN, message, _typed("open the ports with", commands, names))
+        return Finding("firewall", State.GOOD, f"{with_and(names)} is active, and has rules for the ports of the mesh")
+    message = f"{with_and(names)} is active, and {_why_untested(facts)}"
+    return Finding("firewall", State.UNKNOWN, message, _with_commands("open the ports with", commands, names))
 
 
-def _outgoing(facts: Facts) -> Iterator[Finding]:
+def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
     for firewall in facts.firewalls:
         if firewall.outgoing:
-            message = f"{firewall.name} lets out only what a rule accepts, and none accepts packets to other members"
+            message = f"{firewall.name} blocks outgoing packets by default, and no rule accepts those to other members"
             yield Finding(
-                "firewall", State.WARNING, message, _typed("let them out with", firewall.outgoing, [firewall.name])
+                "firewall",
+                State.WARNING,
+                message,
+                _with_commands("let them out with", firewall.outgoing, [firewall.name]),
             )
 
 
 def _why_untested(facts: Facts) -> str:
     old = sorted({name for test in facts.tests for name in test.too_old})
-    silent = sorted({name for test in facts.tests for name in test.silent})
-    if silent:
-        return f"{_and(silent)} did not say whether packets get in"
+    unanswered = sorted({name for test in facts.tests for name in test.unanswered})
+    if unanswered:
+        return f"{with_and(unanswered)} did not say whether packets get in"
     if old:
-        return f"{_and(old)} cannot test whether packets get in, until smegmesh is upgraded there"
+        return f"{with_and(old)} cannot test whether packets get in, until smegmesh is upgraded there"
     return "no other member could test whether packets get in"
 
 
-def _typed(what: str, commands: Iterable[str], names: Iterable[str]) -> str:
-    keep = [KEPT[name] for name in names if name in KEPT]
-    return "; ".join([f"{what} `{' && '.join(dict.fromkeys(commands))}`", *keep])
-
-
-def _and(names: list[str]) -> str:
-    return " and ".join([", ".join(names[:-1]), names[-1]] if len(names) > 1 else names)
+def _with_commands(advice: str, commands: Iterable[str], names: Iterable[str]) -> str:
+    keep = [HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST]
+    return "; ".join([f"{advice} `{' && '.join(dict.fromkeys(commands))}`", *keep])

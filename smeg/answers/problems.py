@@ -1,17 +1,27 @@
-"""The problems that last until whoever reported them says otherwise. `status` lists them, and the journal reports when
-one begins and when it is solved."""
+"""The problems that make `status` unhealthy.
+
+Actors report most of them, and report when they are solved; the journal makes events of both. The functions at the end
+find further problems in the state of a mesh.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
 from smeg import messages as m
+from smeg.answers.mesh_view import MeshView
+from smeg.answers.path_reports import PathReport, gossip_failed_too, wireguard_port
+from smeg.answers.wording import first_few
 from smeg.core import Message
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.routing.problems import networks_lost
 
-STANDING = frozenset({"route-refused", "bridged-around", "name-doubled", "advertise-refused"})
-"""Codes of alarms that are also reported in `RouteProblems`, which tells how long they last."""
+ROUTE_ALARMS = frozenset({"route-refused", "bridged-around", "name-doubled", "advertise-refused"})
+"""Codes of alarms that are ignored here, because `RouteProblems` reports the same problems while they last."""
+UNREACHABLE_AFTER = 10.0
+"""seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
 _UPLINK_LOST = Problem(
     "uplink-lost",
     "no target of exitProbe accepts a connection, so this node does not advertise what is behind it",
@@ -28,17 +38,17 @@ class Problems:
         """The problems of the daemon and of these meshes."""
         return [each for (mesh, _), found in self._reported.items() if not mesh or mesh in meshes for each in found]
 
-    def hear(self, message: Message) -> tuple[list[Problem], list[Problem]]:
-        """Take in a message. Returns the problems that are new, and those that are solved."""
+    def update(self, message: Message) -> tuple[list[Problem], list[Problem]]:
+        """Returns the problems that a message adds, and those that it solves."""
         if isinstance(message, m.MeshStopped):
             self._reported = {key: found for key, found in self._reported.items() if key[0] != message.mesh}
-        report = _report(message)
+        report = _source_and_problems(message)
         if report is None:
             return [], []
         source, found = report
         before = self._reported.get(source, ())
         self._reported[source] = found
-        # A problem that is described in other words, for example with another number, is not solved.
+        # A problem whose message has changed, for example in a number, is not solved.
         codes = {problem.code for problem in found}
         return [each for each in found if each not in before], [each for each in before if each.code not in codes]
 
@@ -47,15 +57,15 @@ class Problems:
         self._reported.pop(("", source), None)
 
 
-def _report(message: Message) -> tuple[tuple[str, str], Sequence[Problem]] | None:
+def _source_and_problems(message: Message) -> tuple[tuple[str, str], Sequence[Problem]] | None:
     """The mesh and the source that a message is about, and all problems that this source has now."""
     match message:
-        case m.Alarm(mesh, problem) if problem.code not in STANDING:
+        case m.Alarm(mesh, problem) if problem.code not in ROUTE_ALARMS:
             return (mesh, problem.code), [problem]
         case m.AlarmOver(mesh, code):
             return (mesh, code), []
         case m.RulesEnforced(mesh, version, problem):
-            return (mesh, "rules"), [_unenforced(problem)] if problem and version else []
+            return (mesh, "rules"), [_rules_not_enforced(problem)] if problem and version else []
         case m.DeviceFailed():
             return (message.mesh, "device"), [message.problem]
         case m.DeviceReady() | m.DeviceApplied():
@@ -65,7 +75,7 @@ def _report(message: Message) -> tuple[tuple[str, str], Sequence[Problem]] | Non
         case m.RouteProblems():
             return (message.mesh, "routes"), message.problems
         case m.Supervised():
-            return ("", "actors"), [*message.problems, *_down(message)]
+            return ("", "actors"), [*message.problems, *_failed_actors(message)]
         case m.UplinkChanged():
             return ("", "prober"), [] if message.reached else [_UPLINK_LOST]
         case m.NetworksLost():
@@ -77,7 +87,7 @@ def _report(message: Message) -> tuple[tuple[str, str], Sequence[Problem]] | Non
     return None
 
 
-def _down(supervised: m.Supervised) -> list[Problem]:
+def _failed_actors(supervised: m.Supervised) -> list[Problem]:
     hint = "smeg-node restarts it automatically"
     return [
         Problem("actor-down", f"{actor.name} is {actor.state}: {actor.last_error}", hint)
@@ -86,6 +96,73 @@ def _down(supervised: m.Supervised) -> list[Problem]:
     ]
 
 
-def _unenforced(why: str) -> Problem:
+def _rules_not_enforced(why: str) -> Problem:
     message = f"this host lets in everybody, because it cannot enforce the rules of the mesh: {why}"
     return Problem("rules-open", message, "install nftables (on Debian: `sudo apt install nftables`)")
+
+
+def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
+    """Problems if this node's name or alias is another member's alias. Of two equal aliases, the lower key wins."""
+    member = view.table.get(own)
+    if member is None:
+        return []
+    problems = []
+    for kind, label in (("alias", member.record.card.alias), ("name", member.record.name)):
+        holder = min(
+            (key for key, each in view.table.items() if label and each.record.card.alias == label), default=own
+        )
+        if holder != own:
+            message = f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.called(holder)}"
+            hint = f"the name leads there; choose another alias with `smeg-cli put-alias {view.name} ALIAS`"
+            problems.append(Problem(f"{kind}-taken", message, hint))
+    return problems
+
+
+def path_problems(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
+    return _unreachable_peers(view, own, now) or cut_off(view, own)
+
+
+def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
+    """One problem for all living peers that packets do not reach."""
+    silent_since = {
+        key: silence.since
+        for key, silence in view.silent_tunnels.items()
+        if key in view.table and view.table.rings.is_peer(key) and now - silence.since >= UNREACHABLE_AFTER
+    }
+    if not silent_since:
+        return []
+    paths = PathReport(view, own, now)
+    peers = [key for key in silent_since if "silent" in paths.fields(key)]
+    if not peers:
+        return []
+    first = min(peers, key=lambda key: silent_since[key])
+    names, seconds = first_few(map(view.called, peers)), now - silent_since[first]
+    if all(gossip_failed_too(view, key) for key in peers):
+        message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s, but other members do"
+        hint = (
+            "look for a firewall or missing route between the two hosts; or add a peer that reaches both: it will relay"
+        )
+    else:
+        message = f"gossip reaches {names}, but WireGuard has had no answer for {seconds:.0f} s"
+        port = wireguard_port(view, first)
+        hint = f"run `smeg-cli doctor` on {view.called(first)} to check whether its UDP port {port} is open"
+    return [Problem("unreachable", message, hint)]
+
+
+def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
+    """A problem if no member can connect to this node, and no peer is left to which it could connect."""
+    member = view.table.get(own)
+    peers = [key for key in view.table.rings.peers if key != own]
+    if member is None or not peers or not (member.role is Role.CLIENT or member.record.client):
+        return []
+    if any(key not in view.pruned for key in peers):
+        return []
+    if all(each.record.client for each in view.table.values()):
+        message = f"all members of {view.name} are clients, so none can connect to another"
+        hint = "on a host that others can reach, set `role: auto` and run `smeg-cli reload`"
+        return [Problem("only-clients", message, hint)]
+    hint = (
+        "check the network connection of this host; if it works, run `smeg-cli up` on an admin's machine, and here the "
+        "command that it prints"
+    )
+    return [Problem("no-peer", f"no peer of {view.name} answers: {first_few(map(view.called, peers))}", hint)]

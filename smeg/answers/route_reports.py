@@ -15,7 +15,7 @@ from typing import Any
 
 from smeg.answers.forecast import Forecast
 from smeg.answers.mesh_view import SHORT, MeshView, find_places
-from smeg.answers.path_reports import PathReport, no_relay, not_alive
+from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.device.relays import Relays
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import host_prefix, node_id, overlay_prefix
@@ -26,7 +26,6 @@ from smeg.membership.device_names import find_device
 from smeg.model.ipv4 import EVERYTHING, plain
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.paths import Advertisement, Hop
-from smeg.model.static_clients import static_clients
 from smeg.public_addresses import is_public
 from smeg.routing.advertisement_labels import advertised
 from smeg.routing.path_vector import Taken
@@ -42,7 +41,7 @@ class Reports:
     forecast: Forecast
     wall: int
     """seconds since 1970."""
-    _leading: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
+    _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
     """The routes that lead to each offered prefix, by mesh id and prefix."""
 
     # All routes.
@@ -50,16 +49,16 @@ class Reports:
     def routes(self, only: MeshView | None) -> dict[str, Any]:
         """A row for each path that members offer, and the prefixes that this node offers itself."""
         views = [only] if only is not None else list(self.views.values())
-        rows = [self._own_mesh(view) for view in views]
+        rows = [self._own_mesh_row(view) for view in views]
         for prefix in self.forecast.table.paths.prefixes():
             paths = self._ranked(prefix)
-            rows += [self._path(prefix, path, paths) for path in paths if only is None or path.mesh == only.id]
+            rows += [self._path_row(prefix, path, paths) for path in paths if only is None or path.mesh == only.id]
         advertisements = [
-            row for view in views if view.advertisements is not None for row in self._advertisements(view)
+            row for view in views if view.advertisements is not None for row in self._advertisement_rows(view)
         ]
         return {"routes": rows, "offers": advertisements}
 
-    def _own_mesh(self, view: MeshView) -> dict[str, Any]:
+    def _own_mesh_row(self, view: MeshView) -> dict[str, Any]:
         return {
             "mesh": view.name,
             "prefix": str(overlay_prefix(view.id)),
@@ -72,10 +71,10 @@ class Reports:
             "rule": "this node is in the mesh",
         }
 
-    def _path(self, prefix: IPv6Network, path: Taken, paths: list[Taken]) -> dict[str, Any]:
+    def _path_row(self, prefix: IPv6Network, path: Taken, paths: list[Taken]) -> dict[str, Any]:
         view = self.views[path.mesh]
         parts = [route.prefix for route in self._chosen(view, prefix) if route.via == path.via]
-        state, rule = self._state(path, paths, bool(parts))
+        state, rule = self._state_and_rule(path, paths, bool(parts))
         return {
             "mesh": view.name,
             "prefix": str(prefix),
@@ -88,7 +87,7 @@ class Reports:
             "rule": rule,
         }
 
-    def _state(self, path: Taken, paths: list[Taken], chosen: bool) -> tuple[str, str]:
+    def _state_and_rule(self, path: Taken, paths: list[Taken], chosen: bool) -> tuple[str, str]:
         shortest = min(len(other.path.hops) for other in paths)
         length = len(path.path.hops)
         equal = [other for other in paths if len(other.path.hops) == shortest]
@@ -96,16 +95,16 @@ class Reports:
             return "longer", f"crosses {_meshes(length)}; the shortest path crosses {_meshes(shortest)}"
         if len(equal) == 1:
             several = f"the shortest of {len(paths)} paths, across {_meshes(shortest)}"
-            words = several if len(paths) > 1 else "the only path"
-            return ("chosen" if chosen else "waiting"), words
-        by = (
+            reason = several if len(paths) > 1 else "the only path"
+            return ("chosen" if chosen else "waiting"), reason
+        method = (
             "rendezvous hashing spreads the nodes over them"
             if path.is_exit
             else "hashing spreads the addresses over them"
         )
-        return ("chosen" if chosen else "standby"), f"one of {len(equal)} equally short paths; {by}"
+        return ("chosen" if chosen else "standby"), f"one of {len(equal)} equally short paths; {method}"
 
-    def _advertisements(self, view: MeshView) -> Iterable[dict[str, Any]]:
+    def _advertisement_rows(self, view: MeshView) -> Iterable[dict[str, Any]]:
         assert view.advertisements is not None
         for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
             path = [self._mesh_name(hop) for hop in reversed(advertisement.paths[0].hops) if hop.mesh]
@@ -119,9 +118,9 @@ class Reports:
 
     def _chosen(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
         """The routes of a mesh that lead to a prefix, or to parts of it."""
-        if view.id not in self._leading:
-            self._leading[view.id] = self._by_prefix(view.routes.routes if view.routes is not None else ())
-        return self._leading[view.id].get(prefix, [])
+        if view.id not in self._routes_by_prefix:
+            self._routes_by_prefix[view.id] = self._by_prefix(view.chosen_routes)
+        return self._routes_by_prefix[view.id].get(prefix, [])
 
     def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
         """The routes, each under the longest offered prefix that contains it."""
@@ -145,10 +144,10 @@ class Reports:
         view = next((view for view in self.views.values() if to in overlay_prefix(view.id)), None)
         try:
             if view is not None:
-                answer["steps"] = self._within(view, to)
+                answer["steps"] = self._steps_within(view, to)
             else:
-                answer["steps"] = self._beyond(to)
-            self._check_first(answer["steps"], to)
+                answer["steps"] = self._steps_beyond(to)
+            self._check_first_hop(answer["steps"], to)
         except _Unreached as error:
             answer["reached"], answer["problem"] = False, str(error)
         return answer
@@ -172,25 +171,25 @@ class Reports:
             found["steps"].append(_step("", view.called(via), str(to), rule))
         return {**found, "destination": str(to)}
 
-    def _check_first(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
-        """Raise `_Unreached` if the first tunnel on the way does not answer."""
+    def _check_first_hop(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
+        """Raise `_Unreached` if the first tunnel on the path does not answer."""
         for view in self.views.values():
-            taker = self._taker(view, to) if steps and view.name == steps[0]["mesh"] else None
-            if taker is None:
+            owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
+            if owner is None:
                 continue
             paths = PathReport(view, self.own)
-            path = paths.path(taker)
+            path = paths.path(owner)
             if path.kind == "none":
-                raise _Unreached(paths.reason(taker, path))
+                raise _Unreached(paths.reason(owner, path))
 
     def _destination(self, text: str) -> tuple[IPv6Address, str]:
         with suppress(ValueError):
             to = IPv6Address(text)
             return to, self._name_at(to)
-        inside, text = self._in_zone(text)
-        return replace(self, views=inside)._called(text)
+        inside, text = self._split_zone(text)
+        return replace(self, views=inside)._resolve_name(text)
 
-    def _in_zone(self, text: str) -> tuple[Views, str]:
+    def _split_zone(self, text: str) -> tuple[Views, str]:
         """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
         web.home.smeg, names its mesh."""
         labels = text.rstrip(".").split(".")
@@ -200,23 +199,19 @@ class Reports:
                 return found, ".".join(labels[:end])
         return self.views, text
 
-    def _called(self, text: str) -> tuple[IPv6Address, str]:
-        device = self._device_called(text)
+    def _resolve_name(self, text: str) -> tuple[IPv6Address, str]:
+        device = self._resolve_device(text)
         if device is not None:
             return device
-        places = find_places(self.views, text)
-        view, key = places[0]
-        if len(places) > 1:
-            # The node is in several meshes. The path inside any one of them is the shortest, so take the first by name.
-            view, key = min(places, key=lambda place: place[0].name)
+        # If the node is in several meshes, the paths are equally short, so take the first mesh by name.
+        view, key = min(find_places(self.views, text), key=lambda membership: membership[0].name)
         return view.table[key].address, f"{view.called(key)} in {view.name}"
 
-    def _device_called(self, text: str) -> tuple[IPv6Address, str] | None:
+    def _resolve_device(self, text: str) -> tuple[IPv6Address, str] | None:
         """The address of a device without a daemon, in the first mesh that has one of this name. Raises
         `LocalError`."""
         for view in sorted(self.views.values(), key=lambda view: view.name):
-            annexes = view.annexes.annexes if view.annexes is not None else {}
-            devices = static_clients(view.id, view.table, annexes, self.wall)
+            devices = view.static_clients(self.wall)
             address = find_device(devices, view.table, text)
             if address is not None:
                 peer, client = devices[address]
@@ -230,52 +225,51 @@ class Reports:
                 return f"{view.called(key)} in {view.name}"
         return ""
 
-    def _within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
         """The steps to an address inside one of this node's meshes."""
         key = view.table.once_at(to)
         if key is None:
-            return self._device(view, to)
+            return self._steps_to_device(view, to)
         if key == self.own:
             return []
         if key in view.pruned:
-            raise _Unreached(not_alive(view, key))
-        return self._relayed(view, to, key, f"{view.called(key)} has the address {to}")
+            raise _Unreached(pruned_reason(view, key))
+        return self._steps_to_member(view, to, key, f"{view.called(key)} has the address {to}")
 
-    def _device(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
-        """The steps to a device without a daemon, through the peer that vouches for it."""
+    def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+        """The steps to a device without a daemon, through the peer that serves it."""
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
         if any([each for each in peer.allowed_ips if not each.subnet_of(EVERYTHING)] == [prefix] for peer in peers):
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
-        routes = view.routes.routes if view.routes is not None else ()
-        via = next((route.via for route in routes if route.prefix == prefix), None)
+        via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
             raise _Unreached(f"nobody in {view.name} has the address {to}")
         name = view.called(via)
         if via in view.pruned:
             raise _Unreached(f"the device with this address connects to {name}, which does not answer")
-        steps = self._relayed(view, to, via, f"the device with the address {to} connects to {name}")
+        steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
         return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
 
-    def _relayed(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[dict[str, str]]:
+    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[dict[str, str]]:
         """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
-        taker, own = self._taker(view, to), view.table.get(self.own)
-        first = PathReport(view, self.own).first(taker) if taker is not None else None
+        owner, own = self._tunnel_owner(view, to), view.table.get(self.own)
+        first = PathReport(view, self.own).next_hop(owner) if owner is not None else None
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
-            raise _Unreached(no_relay(view))
+            raise _Unreached(no_relay_reason(view))
         if first is None or first == key:
             return [_step(view.name, "here", view.called(key), rule)]
-        words = f"there is no direct tunnel to {view.called(key)}, so {view.called(first)} relays"
-        steps, at = [_step(view.name, "here", view.called(first), words)], first
+        reason = f"there is no direct tunnel to {view.called(key)}, so {view.called(first)} relays"
+        steps, at = [_step(view.name, "here", view.called(first), reason)], first
         member = view.table[key]
         found = Relays(view.table, view.pruned, view.down).of(member) if member.role is Role.CLIENT else None
         if found is not None and not found.leads(first):
-            words = f"{view.called(key)} is a client, and {view.called(found.relay)} is its relay"
-            steps.append(_step(view.name, view.called(at), view.called(found.relay), words))
+            reason = f"{view.called(key)} is a client, and {view.called(found.relay)} is its relay"
+            steps.append(_step(view.name, view.called(at), view.called(found.relay), reason))
             at = found.relay
         return [*steps, _step(view.name, view.called(at), view.called(key), rule)]
 
-    def _taker(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
+    def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
         """The member whose tunnel gets the packets for an address. None while there is no interface."""
         if view.plan is None:
             return None
@@ -286,12 +280,12 @@ class Reports:
             return None
         return next((key for key, member in view.table.items() if member.standing.wireguard == longest[1]), None)
 
-    def _beyond(self, to: IPv6Address) -> list[dict[str, str]]:
+    def _steps_beyond(self, to: IPv6Address) -> list[dict[str, str]]:
         """The steps to an address in another mesh, or behind a member."""
         routes = [
             (route.prefix.prefixlen, view.id, route)
             for view in self.views.values()
-            for route in (view.routes.routes if view.routes is not None else ())
+            for route in view.chosen_routes
             if to in route.prefix
         ]
         if not routes:
@@ -300,10 +294,12 @@ class Reports:
         view = self.views[mesh]
         path, paths = self._path_of(view, route, to)
         if path is None:
-            return self._relayed(view, to, route.via, f"{route.prefix} is reached through {view.called(route.via)}")
-        _, rule = self._state(path, paths, chosen=True)
+            return self._steps_to_member(
+                view, to, route.via, f"{route.prefix} is reached through {view.called(route.via)}"
+            )
+        _, rule = self._state_and_rule(path, paths, chosen=True)
         what = f"{route.prefix} is the most specific route to {to}: {rule}"
-        steps = self._relayed(view, to, route.via, what)
+        steps = self._steps_to_member(view, to, route.via, what)
         *before, last = path.path.hops
         at, mesh_name = self._bridge_name(view, last), self._mesh_name(last)
         for hop in reversed(before):
@@ -338,8 +334,8 @@ class Reports:
         return f"no member of this node's meshes advertises a prefix that contains {to}"
 
     def _knows_an_exit(self) -> bool:
-        heard = (view.annexes.annexes.values() for view in self.views.values() if view.annexes is not None)
-        return any(DEFAULT in advertised(said) for some in heard for said in some)
+        annexes = (annex for view in self.views.values() for annex in view.member_annexes.values())
+        return any(DEFAULT in advertised(annex) for annex in annexes)
 
     # Names.
 

@@ -16,7 +16,7 @@ from fastapi import APIRouter, Header, Query, Response
 from fastapi.responses import StreamingResponse
 from starlette.exceptions import HTTPException
 
-from smeg.answers.journal import KEPT
+from smeg.answers.journal import MAX_EVENTS
 from smeg.api import models as m
 from smeg.api.answers import error_fields, json
 from smeg.api.daemon import Asked, Daemon
@@ -32,7 +32,7 @@ STILL_THERE = 10.0
 """seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
 _PERMITS = anyio.CapacityLimiter(MAX_STREAMS)
 
-Last = Annotated[int, Query(ge=0, le=KEPT, description="How many that have happened come first.")]
+Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="How many that have happened come first.")]
 
 
 @router.get("/events", response_model=m.Events)

@@ -61,12 +61,12 @@ def closed_ports(ask: Ask, codes: int = 0) -> list[str]:
 
 def active_firewall(commands: list[str]) -> tuple[str, str]:
     """The name of the firewall that these commands change, and how to make the changes permanent if they are not."""
-    from smeg.answers.port_check import KEPT
+    from smeg.answers.port_check import HOW_TO_PERSIST
 
     called = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
     programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
     names = list(dict.fromkeys(called.get(program, program) for program in programs))
-    return " and ".join(names), "; ".join(KEPT[name] for name in names if name in KEPT)
+    return " and ".join(names), "; ".join(HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST)
 
 
 def checkup(ask: Ask, file: Path | None) -> dict[str, Any]:
@@ -93,8 +93,8 @@ def _facts(ask: Ask, config: Config, codes: int = 0) -> Facts:
     return replace(
         facts(config, daemon, silent, names),
         program=path_of(chosen(config.wireguard_program)),
-        slow=slow_version(config.wireguard_program, interfaces),
-        codes=codes,
+        slow_program=slow_version(config.wireguard_program, interfaces),
+        code_port=codes,
     )
 
 
@@ -104,12 +104,12 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
 
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
-    dialled = daemon.dialled if daemon is not None else ()
+    dialled = daemon.member_ports if daemon is not None else ()
     others = [("tcp", GOSSIP_PORT), *(("udp", port) for port in dialled[:_MOST_PORTS] or (config.wireguard_port,))]
     firewalls, unreadable = active_firewalls(
         own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
     )
-    return replace(facts, firewalls=firewalls, unreadable=unreadable)
+    return replace(facts, firewalls=firewalls, firewall_errors=unreadable)
 
 
 def _tests(ask: Ask, daemon: Daemon | None) -> tuple[MeshTest, ...]:

@@ -17,7 +17,7 @@ from smeg.cli.program import UNHEALTHY, report, shared_options
 pass_settings = click.make_pass_decorator(Settings, ensure=True)
 
 LOOK_EVERY = 0.1
-WAIT = 30.0
+APPLY_TIMEOUT = 30.0
 """seconds."""
 _LEFT = {
     "waiting": "not yet",
@@ -36,7 +36,7 @@ _LEFT = {
 @click.option(
     "--wait",
     is_flag=True,
-    help=f"Wait until all living members have applied it, for at most --timeout (default: {WAIT:g}s).",
+    help=f"Wait until all living members have applied it, for at most --timeout (default: {APPLY_TIMEOUT:g}s).",
 )
 @yes_option
 @shared_options
@@ -63,7 +63,7 @@ def _awaited(settings: Settings, mesh: str, tunnels: Iterable[str], began: float
     it took.
 
     `tunnels` are the WireGuard keys of the evicted nodes."""
-    until = began + (WAIT if settings.timeout is None else settings.timeout)
+    until = began + (APPLY_TIMEOUT if settings.timeout is None else settings.timeout)
     found: dict[str, Any] = {}
     for tunnel in tunnels:
         while True:

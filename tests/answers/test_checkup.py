@@ -95,8 +95,13 @@ def test_of_a_host_where_all_is_well_every_check_says_so() -> None:
         ({"module": None, "program": "/bin/wireguard-go", "tun": None}, "", "wireguard", State.WRONG),
         ({"module": None, "program": "/bin/wireguard-go"}, "", "wireguard", State.GOOD),
         ({"module": None, "program": "/bin/wireguard-go"}, "backend: kernel", "wireguard", State.WRONG),
-        ({"module": None, "program": "/bin/wireguard-go", "slow": ("0.0.1", False)}, "", "wireguard", State.WARNING),
-        ({"slow": ("0.0.1", False)}, "", "wireguard", State.GOOD),
+        (
+            {"module": None, "program": "/bin/wireguard-go", "slow_program": ("0.0.1", False)},
+            "",
+            "wireguard",
+            State.WARNING,
+        ),
+        ({"slow_program": ("0.0.1", False)}, "", "wireguard", State.GOOD),
         ({}, "backend: userspace", "wireguard", State.WRONG),
         ({}, "backend: dry-run", "wireguard", State.WARNING),
         ({"daemon": None, "net_admin": False}, "", "permission", State.WARNING),
@@ -136,7 +141,7 @@ def test_of_a_host_where_all_is_well_every_check_says_so() -> None:
         ({"firewalls": (replace(UFW, ports={}),)}, "", "firewall", State.GOOD),
         ({"firewalls": (Firewall("Docker", False),)}, "", "firewall", State.GOOD),
         ({"firewalls": (Firewall("ufw", False, outgoing=("ufw allow out 1/tcp",)),)}, "", "firewall", State.WARNING),
-        ({"unreadable": ("not permitted",)}, "", "firewall", State.UNKNOWN),
+        ({"firewall_errors": ("not permitted",)}, "", "firewall", State.UNKNOWN),
         ({"names": {"a.example": "no such name", "b.example": ""}}, "", "dns", State.WRONG),
         ({"unasked": "no such name", "daemon": Daemon("1.0", 1, serves=("[::1]:53",))}, "", "dns", State.WARNING),
         ({"unasked": "", "daemon": Daemon("1.0", 1, serves=("[::1]:53",)), "names": {}}, "", "dns", State.GOOD),
@@ -163,7 +168,7 @@ def firewall(changes: dict[str, Any]) -> list[Finding]:
 
 def test_the_port_where_nothing_arrives_is_named_with_the_command_that_opens_it() -> None:
     closed, good = firewall({"tests": arrivals(tcp=False, udp=True, ping=True), "firewalls": (UFW,)})
-    assert closed.message == "what athens sent to TCP port 51800 of this host did not arrive; active here: ufw"
+    assert closed.message == "packets from athens to TCP port 51800 of this host did not arrive; active here: ufw"
     assert closed.hint == "let it in with `ufw allow 51800/tcp`"
     assert good.message == "athens reached UDP port 51820 and smeg-home (pings) of this host"
     (closed, _) = firewall({"tests": arrivals(tcp=False, udp=True, ping=True)})
@@ -182,7 +187,7 @@ def test_a_closed_port_is_why_a_node_is_a_client_and_does_not_keep_it_from_worki
     [
         (None, "no other member could test"),
         (MeshTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test whether packets get in, until"),
-        (MeshTest("smeg-home", 51820, silent=("athens", "rome")), "athens and rome did not say"),
+        (MeshTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not say"),
     ],
 )
 def test_where_nobody_has_tried_it_says_which_firewall_is_active_and_what_opens_it(

@@ -44,7 +44,7 @@ def test_who_is_said_to_have_seen_a_change_has_it(seed: int, writer: int) -> Non
     def converged() -> bool:
         answer = own.dashboard.converge("demo")
         view = own.dashboard.find("demo")
-        if answer["digest"] == before or view.agreed is None or view.agreed.root != view.root:
+        if answer["digest"] == before or view.agreed is None or view.agreed.root != view.digest:
             return False
         agreeing = {view.called(key) for key in view.agreed.agreeing}
         assert all(alias(own, host) == "new" for host in world.hosts if host.name in agreeing)

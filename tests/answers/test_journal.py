@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.answers.journal import KEPT, MOST_JOINED, Journal
+from smeg.answers.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
@@ -42,7 +42,7 @@ def told() -> list[tuple[str, str]]:
     assert world.run(20.0, lambda: "host3" not in last.members("demo"))
     first.ask("leave-mesh", mesh="demo")
     assert world.run(20.0, lambda: "host1" not in last.members("demo"))
-    return [(row["kind"], row["name"]) for row in last.dashboard.events("demo", "", None, KEPT)["events"]]
+    return [(row["kind"], row["name"]) for row in last.dashboard.events("demo", "", None, MAX_EVENTS)["events"]]
 
 
 def test_what_befell_each_member_is_told_in_its_order(told: list[tuple[str, str]]) -> None:
@@ -72,7 +72,7 @@ def test_a_reader_who_names_what_it_saw_last_gets_each_event_once(amounts: list[
     for amount in amounts:
         for _ in range(amount):
             number += 1
-            journal.hear(alarm(number), None, 0)
+            journal.update(alarm(number), None, 0)
         answer = journal.since("run" if asked else "", asked, last, "")
         if asked is not None:
             seen += [row["text"] for row in answer["events"]]
@@ -86,20 +86,20 @@ def test_a_reader_who_names_what_it_saw_last_gets_each_event_once(amounts: list[
 
 def test_what_is_no_longer_kept_is_counted_and_another_run_is_told_from_its_start() -> None:
     journal = Journal("run")
-    for number in range(KEPT + 10):
-        journal.hear(alarm(number), None, 0)
+    for number in range(MAX_EVENTS + 10):
+        journal.update(alarm(number), None, 0)
     answer = journal.since("run", 1, 0, "")
-    assert (answer["missed"], len(answer["events"])) == (10, KEPT)
+    assert (answer["missed"], len(answer["events"])) == (10, MAX_EVENTS)
     assert len(Journal("other").since("run", 5, 0, "")["events"]) == 0
     other = Journal("other")
-    other.hear(alarm(1), None, 0)
+    other.update(alarm(1), None, 0)
     assert [row["number"] for row in other.since("run", 5, 0, "")["events"]] == [1]
 
 
 def test_a_problem_of_an_actor_is_told_when_it_begins_and_when_it_is_solved() -> None:
     journal, down = Journal("run"), m.ActorState("device", "failed", 1, "gone")
     for actors in ((down,), (down,), (m.ActorState("device", "running", 1, "gone"),)):
-        journal.hear(m.Supervised(1, actors), None, 0)
+        journal.update(m.Supervised(1, actors), None, 0)
     assert [row["kind"] for row in journal.since("", None, 9, "")["events"]] == ["problem", "solved"]
 
 
@@ -107,24 +107,24 @@ def test_a_problem_in_other_words_is_told_again_but_not_solved() -> None:
     journal = Journal("run")
     for number, words in enumerate((["2 packets lost"], ["3 packets lost"], ["3 packets lost"], [])):
         problems = tuple(Problem("lossy", text, "") for text in words)
-        journal.hear(m.DeviceWarned("mesh", number, problems), None, 0)
+        journal.update(m.DeviceWarned("mesh", number, problems), None, 0)
         assert journal.problems.of(["mesh"]) == list(problems)
     rows = journal.since("", None, 9, "")["events"]
     told = [("problem", "2 packets lost"), ("problem", "3 packets lost"), ("solved", "3 packets lost")]
     assert [(row["kind"], row["text"]) for row in rows] == told
 
 
-@pytest.mark.parametrize(("joining", "counted"), [(MOST_JOINED, []), (MOST_JOINED + 9, ["9 more members"])])
+@pytest.mark.parametrize(("joining", "counted"), [(MAX_PER_CHANGE, []), (MAX_PER_CHANGE + 9, ["9 more members"])])
 def test_of_many_who_join_at_once_some_are_named_and_the_rest_is_counted(joining: int, counted: list[str]) -> None:
     mesh, journal = MadeMesh("home"), Journal("run")
     nodes = [mesh.founder(f"node{number}", number + 1) for number in range(joining + 1)]
     view = MeshView(mesh.id, "home")
-    view.hear(members_of(mesh, nodes[:1]), nodes[0].key)
-    journal.hear(members_of(mesh, nodes), view, 0)
-    rows = journal.since("", None, KEPT, "")["events"]
+    view.update(members_of(mesh, nodes[:1]), nodes[0].key)
+    journal.update(members_of(mesh, nodes), view, 0)
+    rows = journal.since("", None, MAX_EVENTS, "")["events"]
     assert {row["kind"] for row in rows} == {"joined"}
     named = {row["node"] for row in rows if row["node"]}
-    assert len(named) == MOST_JOINED
+    assert len(named) == MAX_PER_CHANGE
     assert named <= {node_id(node.key) for node in nodes[1:]}
     assert [row["text"] for row in rows if not row["node"]] == counted
 

@@ -24,7 +24,7 @@ from smeg.answers.dashboard import Dashboard
 from smeg.answers.exposition import Family, Histogram, Page
 from smeg.answers.metric_families import DROPPED, FAMILIES, table
 from smeg.answers.metrics import Process, Queue
-from smeg.edges.serving.metrics_server import MAX_CONNECTIONS, MAX_REQUEST, PATIENCE, MetricsServer
+from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
 from smeg.errors import LocalError, Problem
 from tests.builders import QUICK
 from tests.loopback import end_at_last, form_mesh
@@ -291,7 +291,7 @@ def test_silent_connections_end_and_do_not_keep_others_out(bench: Bench) -> None
     silent = [bench.client() for _ in range(MAX_CONNECTIONS + 5)]
     assert bench.receive(bench.client("GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")).startswith(b"HTTP/1.1 200")
     assert len(bench.server._connections) <= MAX_CONNECTIONS
-    bench.now = PATIENCE + 1
+    bench.now = CONNECTION_TIMEOUT + 1
     bench.server.tick(bench.now)
     assert bench.server._connections == {}
     for each in silent:

@@ -38,7 +38,7 @@ def test_admin_keys_that_exist_only_here_are_one_note() -> None:
 
 
 def test_where_there_are_other_admins_only_the_root_key_can_be_lost_for_good() -> None:
-    view = MeshView("a" * 32, "home", admins=2)
+    view = MeshView("a" * 32, "home", admin_count=2)
     mesh = frozenset({view.id})
     assert notes([view], m.KeysOnlyHere(1, mesh), False) == []
     (note,) = notes([view], m.KeysOnlyHere(1, mesh, mesh), False)

@@ -12,7 +12,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.metrics import Process
-from smeg.answers.path_reports import PATIENCE
+from smeg.answers.problems import UNREACHABLE_AFTER
 from smeg.device.desired_state import View, wanted
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -24,27 +24,27 @@ from tests.builders import QUICK, Desk, MadeMesh, Node
 HOME = MadeMesh("home")
 OWN, *OTHERS = (HOME.founder(label, serial=number) for number, label in enumerate(("own", "a", "b", "c", "d"), 1))
 NAMES = [node.label for node in OTHERS]
-PLACE, GOSSIP = Endpoint("192.0.2.7", 51820), Endpoint("192.0.2.7", 51800)
+ENDPOINT, GOSSIP = Endpoint("192.0.2.7", 51820), Endpoint("192.0.2.7", 51800)
 LOCAL = Endpoint("127.0.0.1", 40000)
 WALL, NOW = 1000, 500.0
 Nodes = set[Any]
 some = st.sets(st.sampled_from(OTHERS[:3]))
 
 
-class Asked:
+class FedDashboard:
     """A dashboard that has received the messages of its daemon's actors."""
 
     def __init__(self, *clients: Node) -> None:
         desk = Desk(HOME.id)
         for node in (OWN, *OTHERS):
-            said = OwnRecord(node.label, (GOSSIP,), (PLACE,), client="tcp+udp" if node in clients else "")
-            desk.take([*node.certificates, node.record(1, said).raw])
+            record = OwnRecord(node.label, (GOSSIP,), (ENDPOINT,), client="tcp+udp" if node in clients else "")
+            desk.take([*node.certificates, node.record(1, record).raw])
         self.members = desk.members
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
-        self.tell(m.MeshKnown(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
+        self.feed(m.MeshKnown(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
         self.change()
 
-    def tell(self, *messages: Any, wall: int = WALL) -> None:
+    def feed(self, *messages: Any, wall: int = WALL) -> None:
         for message in messages:
             self.dashboard.hear(message, wall)
 
@@ -57,13 +57,13 @@ class Asked:
         wall: int = WALL,
     ) -> None:
         view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, detours=hops or {})
-        plan = wanted(view, lambda members: [PLACE for _ in members])
+        plan = wanted(view, lambda members: [ENDPOINT for _ in members])
         seen = {
-            member.standing.wireguard: Handshake(LOCAL if key in (tcp or {}) else PLACE, 3.0, 0, 0)
+            member.standing.wireguard: Handshake(LOCAL if key in (tcp or {}) else ENDPOINT, 3.0, 0, 0)
             for key, member in self.members.items()
         }
         assert plan is not None
-        self.tell(
+        self.feed(
             m.LivenessChanged(HOME.id, 2, 1, None, dead),
             m.TunnelsSeen(HOME.id, 2, silent or {}),
             m.PathsChanged(HOME.id, 2, hops or {}),
@@ -89,28 +89,28 @@ class Asked:
 @QUICK
 @given(some, some, some, some)
 def test_members_why_status_and_metrics_agree(dead: Nodes, silent: Nodes, moved: Nodes, slow: Nodes) -> None:
-    asked, relay = Asked(), OTHERS[3].key
-    long_ago = m.Silence(NOW - PATIENCE, (PLACE,))
+    fed, relay = FedDashboard(), OTHERS[3].key
+    long_ago = m.Silence(NOW - UNREACHABLE_AFTER, (ENDPOINT,))
     lost = {node.key: long_ago for node in silent - slow}
-    asked.change(
+    fed.change(
         frozenset(node.key for node in dead),
         lost,
         {node.key: relay for node in moved - dead},
         {node.key: LOCAL.port for node in slow},
     )
-    paths = asked.paths()
+    paths = fed.paths()
     for node in OTHERS:
         expected = "none" if node in dead else "relay" if node in moved else "none" if node.key in lost else "direct"
         expected = "tcp" if expected in ("direct", "relay") and node in slow else expected
         assert paths[node.label] == expected
-        answer = asked.why(node.label)
+        answer = fed.why(node.label)
         assert (answer["path"], answer["reached"]) == (expected, expected != "none")
         assert bool(answer.get("reason")) == (expected != "direct")
     unreached = [node.label for node in OTHERS if node not in dead and paths[node.label] == "none"]
-    problems = asked.dashboard.status(None, NOW)["problems"]
+    problems = fed.dashboard.status(None, NOW)["problems"]
     assert [problem["code"] for problem in problems] == (["unreachable"] if unreached else [])
     assert all(name in problems[0]["message"] for name in unreached)
-    families = text_string_to_metric_families(asked.dashboard.metrics(NOW, {}, Process(0, 0.0)))
+    families = text_string_to_metric_families(fed.dashboard.metrics(NOW, {}, Process(0, 0.0)))
     counted = {
         sample.labels["path"]: sample.value
         for family in families if family.name == "smegmesh_member_paths" for sample in family.samples
@@ -120,49 +120,49 @@ def test_members_why_status_and_metrics_agree(dead: Nodes, silent: Nodes, moved:
 
 
 def test_why_tells_which_endpoints_were_tried_and_what_happened() -> None:
-    asked, other = Asked(), OTHERS[0]
-    assert [(row["endpoint"], row["result"]) for row in asked.why(other.label)["endpoints"]] == [
-        (str(PLACE), "answered")
+    fed, other = FedDashboard(), OTHERS[0]
+    assert [(row["endpoint"], row["result"]) for row in fed.why(other.label)["endpoints"]] == [
+        (str(ENDPOINT), "answered")
     ]
     elsewhere = Endpoint("198.51.100.9", 51820)
-    asked.change(silent={other.key: m.Silence(NOW - 20, (PLACE, elsewhere))}, wall=WALL + 10)
-    curve = asked.members[other.key].standing.curve
-    asked.tell(m.LinkFailed(HOME.id, curve, Endpoint("192.0.2.7", 51800), "connection refused"), wall=WALL + 30)
-    answer = asked.why(other.label)
+    fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT, elsewhere))}, wall=WALL + 10)
+    curve = fed.members[other.key].standing.curve
+    fed.feed(m.LinkFailed(HOME.id, curve, Endpoint("192.0.2.7", 51800), "connection refused"), wall=WALL + 30)
+    answer = fed.why(other.label)
     assert [(row["endpoint"], row["by"], row["result"], row["age"]) for row in answer["endpoints"]] == [
-        (str(PLACE), "wireguard", "no answer", 50),
+        (str(ENDPOINT), "wireguard", "no answer", 50),
         (str(elsewhere), "wireguard", "no answer", 50),
         ("192.0.2.7:51800", "gossip", "connection refused", 30),
     ]
     assert answer["silent"] == 20
     # The member answers at one of the endpoints again. The failed attempts are still shown.
-    asked.change(wall=WALL + 40)
-    answer = asked.why(other.label)
+    fed.change(wall=WALL + 40)
+    answer = fed.why(other.label)
     assert (answer["path"], answer["path_age"]) == ("direct", 20)
     assert [(row["endpoint"], row["result"]) for row in answer["endpoints"]][:2] == [
-        (str(PLACE), "answered"),
+        (str(ENDPOINT), "answered"),
         (str(elsewhere), "no answer"),
     ]
 
 
 def test_two_hosts_between_which_nothing_gets_through_are_told_so() -> None:
-    asked, other = Asked(), OTHERS[0]
-    asked.change(silent={other.key: m.Silence(NOW - 20, (PLACE,))})
-    assert "is its UDP port 51820 open?" in asked.why(other.label)["reason"]
-    asked.tell(m.LinkFailed(HOME.id, asked.members[other.key].standing.curve, GOSSIP, "unreachable"))
-    assert "does a firewall separate the two hosts?" in asked.why(other.label)["reason"]
-    (problem,) = asked.dashboard.status(None, NOW)["problems"]
+    fed, other = FedDashboard(), OTHERS[0]
+    fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT,))})
+    assert "is its UDP port 51820 open?" in fed.why(other.label)["reason"]
+    fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].standing.curve, GOSSIP, "unreachable"))
+    assert "does a firewall separate the two hosts?" in fed.why(other.label)["reason"]
+    (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s, but other members do"
 
 
 def test_the_log_tells_each_change_of_a_path_once() -> None:
-    asked, (one, other) = Asked(), OTHERS[:2]
-    silence = {one.key: m.Silence(NOW, (PLACE,))}
-    asked.change(silent=silence)
-    asked.change(silent=silence, hops={one.key: other.key})
-    asked.change(hops={one.key: other.key})
-    asked.change()
-    assert asked.logged() == [
+    fed, (one, other) = FedDashboard(), OTHERS[:2]
+    silence = {one.key: m.Silence(NOW, (ENDPOINT,))}
+    fed.change(silent=silence)
+    fed.change(silent=silence, hops={one.key: other.key})
+    fed.change(hops={one.key: other.key})
+    fed.change()
+    assert fed.logged() == [
         (one.label, f"none: gossip reaches {one.label}, but WireGuard gets no answer: is its UDP port 51820 open?"),
         (one.label, f"relay {other.label}: WireGuard gets no direct answer from it"),
         (one.label, "direct"),
@@ -170,69 +170,69 @@ def test_the_log_tells_each_change_of_a_path_once() -> None:
 
 
 def test_the_log_tells_of_tcp_once_packets_take_it() -> None:
-    asked, (one, *_) = Asked(), OTHERS
-    asked.tell(m.TcpTunnels(HOME.id, 3, {one.key: LOCAL.port}))
-    assert asked.logged() == []
-    asked.change(tcp={one.key: LOCAL.port})
-    asked.change()
-    assert asked.logged() == [(one.label, "tcp: no packet gets through by UDP"), (one.label, "direct")]
+    fed, (one, *_) = FedDashboard(), OTHERS
+    fed.feed(m.TcpTunnels(HOME.id, 3, {one.key: LOCAL.port}))
+    assert fed.logged() == []
+    fed.change(tcp={one.key: LOCAL.port})
+    fed.change()
+    assert fed.logged() == [(one.label, "tcp: no packet gets through by UDP"), (one.label, "direct")]
 
 
 def test_that_a_member_is_dead_or_back_is_not_told_as_a_change_of_its_path_too() -> None:
-    asked, (one, *_) = Asked(), OTHERS
-    asked.change(frozenset({one.key}))
-    asked.change()
-    assert asked.logged() == []
+    fed, (one, *_) = FedDashboard(), OTHERS
+    fed.change(frozenset({one.key}))
+    fed.change()
+    assert fed.logged() == []
 
 
 def test_how_good_a_path_is_is_shown_while_it_is_measured() -> None:
-    asked, other = Asked(), OTHERS[0]
-    asked.tell(m.PathsMeasured(HOME.id, 1, {other.key: Quality(0.0123, 0.05, 1340)}))
-    answer = asked.why(other.label)
+    fed, other = FedDashboard(), OTHERS[0]
+    fed.feed(m.PathsMeasured(HOME.id, 1, {other.key: Quality(0.0123, 0.05, 1340)}))
+    answer = fed.why(other.label)
     assert (answer["round_trip_ms"], answer["loss"], answer["packet_size"]) == (12.3, 0.05, 1340)
-    asked.tell(m.PathsMeasured(HOME.id, 2, {}))
-    assert "round_trip_ms" not in asked.why(other.label)
+    fed.feed(m.PathsMeasured(HOME.id, 2, {}))
+    assert "round_trip_ms" not in fed.why(other.label)
 
 
 def test_a_client_is_well_while_its_relay_reaches_a_peer_that_it_does_not_reach_itself() -> None:
     """For example, a client that has only IPv4 cannot reach a peer that has only IPv6. This is no problem while a relay
     reaches that peer."""
-    asked = Asked(OWN)
-    other = next(node for node in OTHERS if asked.paths()[node.label] == "relay")
-    asked.change(silent={other.key: m.Silence(NOW - 60, (PLACE,))})
-    asked.tell(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), unheard=frozenset({other.key})))
-    (row,) = [row for row in asked.dashboard.members("home", None, WALL, NOW)["members"] if row["name"] == other.label]
+    fed = FedDashboard(OWN)
+    other = next(node for node in OTHERS if fed.paths()[node.label] == "relay")
+    fed.change(silent={other.key: m.Silence(NOW - 60, (ENDPOINT,))})
+    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), unheard=frozenset({other.key})))
+    (row,) = [row for row in fed.dashboard.members("home", None, WALL, NOW)["members"] if row["name"] == other.label]
     assert (row["state"], row["path"]) == ("alive", "relay")
-    assert asked.why(other.label)["reason"] == "this node is a client, and a direct tunnel was tried in vain"
-    assert asked.dashboard.status(None, NOW)["problems"] == []
+    assert fed.why(other.label)["reason"] == "this node is a client, and an attempt at a direct tunnel failed"
+    assert fed.dashboard.status(None, NOW)["problems"] == []
 
 
 def test_a_client_that_hears_no_peer_is_not_well_and_reaches_nobody() -> None:
     (neighbour, *peers) = OTHERS
-    asked = Asked(OWN, neighbour)
-    assert asked.dashboard.status(None, NOW)["healthy"]
-    asked.change(frozenset(node.key for node in peers))
-    (problem,) = asked.dashboard.status(None, NOW)["problems"]
+    fed = FedDashboard(OWN, neighbour)
+    assert fed.dashboard.status(None, NOW)["healthy"]
+    fed.change(frozenset(node.key for node in peers))
+    (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "no peer of home answers: b, c, d"
     assert "`smeg-cli up`" in problem["hint"]
-    answer = asked.why(neighbour.label)
+    answer = fed.why(neighbour.label)
     assert (answer["reached"], answer["path"]) == (False, "none")
     assert answer["problem"] == answer["reason"]
 
 
 def test_a_mesh_of_clients_says_what_it_lacks() -> None:
-    asked = Asked(OWN, *OTHERS)
-    asked.change(frozenset(node.key for node in OTHERS))
-    (problem,) = asked.dashboard.status(None, NOW)["problems"]
+    fed = FedDashboard(OWN, *OTHERS)
+    fed.change(frozenset(node.key for node in OTHERS))
+    (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["code"] == "only-clients"
 
 
 def test_a_peer_that_hears_nobody_is_well_and_notes_it() -> None:
-    asked = Asked()
-    asked.change(frozenset(node.key for node in OTHERS[1:]))
-    (note,) = asked.dashboard.status(None, NOW)["notes"]
+    fed = FedDashboard()
+    fed.change(frozenset(node.key for node in OTHERS[1:]))
+    (note,) = fed.dashboard.status(None, NOW)["notes"]
     assert note["message"].startswith("no answer from")
-    asked.change(frozenset(node.key for node in OTHERS))
-    status = asked.dashboard.status(None, NOW)
+    fed.change(frozenset(node.key for node in OTHERS))
+    status = fed.dashboard.status(None, NOW)
     assert status["healthy"]
     assert [note["code"] for note in status["notes"]] == ["alone"]

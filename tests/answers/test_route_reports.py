@@ -38,7 +38,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
             *(said for said in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if said is not None),
         ]
         for message in said:
-            view.hear(message, daemon.key)
+            view.update(message, daemon.key)
     return found
 
 

@@ -36,7 +36,7 @@ ANSWERED, UNKNOWN, WRONG = b"\0", b"\1", b"\2"
 """The first byte of an answer."""
 MAX_OFFER = 64 * 1024
 """bytes."""
-_PATIENCE = 15.0
+_EXCHANGE_TIMEOUT = 15.0
 """seconds that one exchange may take."""
 MOST_SILENT = 256
 """connections on which nothing has arrived yet."""
@@ -91,10 +91,10 @@ class CodeServer:
 
     async def run(self, public: socket.socket, local: socket.socket) -> None:
         """Serve until no code is valid any more."""
-        offering = asyncio.create_task(self._hear(local, public.getsockname()[1]))
-        async with await asyncio.start_server(self._ask, sock=public):
+        local_task = asyncio.create_task(self._accept_local(local, public.getsockname()[1]))
+        async with await asyncio.start_server(self._serve_remote, sock=public):
             # The user who started this process offers a token next.
-            deadline: float | None = time.monotonic() + _PATIENCE
+            deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
             while deadline is not None:
                 self._changed.clear()
                 with suppress(TimeoutError):
@@ -102,18 +102,18 @@ class CodeServer:
                         await self._changed.wait()
                 self._offers.expire(time.monotonic())
                 deadline = self._offers.next_deadline()
-        offering.cancel()
+        local_task.cancel()
         if self._router is not None:
             await self._router.close()
 
-    async def _hear(self, local: socket.socket, port: int) -> None:
+    async def _accept_local(self, local: socket.socket, port: int) -> None:
         # asyncio's own server would call `listen` again. Then clients would see the user that this process has become
         # by now.
         while True:
             connection, _ = await asyncio.get_running_loop().sock_accept(local)
-            await self._offer(port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_OFFER))
+            await self._serve_local(port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_OFFER))
 
-    async def _offer(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_local(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one request of `smeg-cli`.
 
         - `{"token", "seconds"}` offers a token. The answer is `{"number", "words"}` or `{"error"}`.
@@ -122,32 +122,34 @@ class CodeServer:
         """
         if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
             with suppress(OSError, ValueError, TimeoutError, KeyError, TypeError):
-                async with asyncio.timeout(_PATIENCE):
-                    asked = orjson.loads(await reader.readline())
-                answer = await self._opened(port) if "router" in asked else self._added(asked)
+                async with asyncio.timeout(_EXCHANGE_TIMEOUT):
+                    request = orjson.loads(await reader.readline())
+                answer = await self._open_at_router(port) if "router" in request else self._add_offer(request)
                 writer.write(orjson.dumps(answer) + b"\n")
                 self._changed.set()
-        await _end(writer)
+        await _close(writer)
 
-    def _added(self, asked: dict[str, Any]) -> dict[str, Any]:
+    def _add_offer(self, request: dict[str, Any]) -> dict[str, Any]:
         try:
-            number, words = self._offers.add(str(asked["token"]).encode(), time.monotonic() + float(asked["seconds"]))
+            number, words = self._offers.add(
+                str(request["token"]).encode(), time.monotonic() + float(request["seconds"])
+            )
         except LocalError as error:
             return {"error": [error.problem.code, error.problem.message, error.problem.hint]}
         return {"number": number, "words": words}
 
-    async def _opened(self, port: int) -> dict[str, Any]:
+    async def _open_at_router(self, port: int) -> dict[str, Any]:
         self._router = self._router or RouterPort(port)
-        place = await self._router.open()
-        return {"opened": str(place) if place is not None else None}
+        endpoint = await self._router.open()
+        return {"opened": str(endpoint) if endpoint is not None else None}
 
-    async def _ask(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve_remote(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """A stranger asks for a token."""
         with suppress(OSError, EOFError, TimeoutError, RemoteError):
-            async with asyncio.timeout(_PATIENCE):
+            async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                 await self._exchange(reader, writer)
         self._changed.set()
-        await _end(writer)
+        await _close(writer)
 
     async def _exchange(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._silent.add(writer)
@@ -171,9 +173,9 @@ class CodeServer:
             self._offers.end(number, offer)
 
 
-async def _end(writer: asyncio.StreamWriter) -> None:
+async def _close(writer: asyncio.StreamWriter) -> None:
     with suppress(OSError, TimeoutError):
-        async with asyncio.timeout(_PATIENCE):
+        async with asyncio.timeout(_EXCHANGE_TIMEOUT):
             writer.close()
             await writer.wait_closed()
 
@@ -207,9 +209,9 @@ def main() -> None:
             os.setresuid(_NOBODY, _NOBODY, _NOBODY)
     print("ready", flush=True)
     # A program that reads the output to its end need not wait for this process.
-    nowhere = os.open(os.devnull, os.O_RDWR)
+    null = os.open(os.devnull, os.O_RDWR)
     for descriptor in (0, 1, 2):
-        os.dup2(nowhere, descriptor)
+        os.dup2(null, descriptor)
     asyncio.run(CodeServer(owner, group).run(public, local))
 
 

@@ -2,8 +2,8 @@
 
 Access is decided before a byte is read. The folder and the socket belong to the daemon's user alone, and libzmq closes
 every connection whose process (`SO_PEERCRED`, see unix(7)) runs as another user, except root. If the configuration
-names a group, its members may pass through the folder and connect, too. Members of the group `VIEWERS` may do so, but
-only look. If there is such a group, each request is checked instead.
+names a group, its members may pass through the folder and connect, too. Members of the group `VIEWERS` get
+read-only access. If there is such a group, each request is checked instead.
 
 `ControlServer` is the daemon's end, and never waits. `call` is the other end, and notices at once if no daemon is
 there.
@@ -25,14 +25,14 @@ import zmq
 
 from smeg.edges.serving.control_group import (
     VIEWERS,
+    allow_viewers,
     close_to_groups,
+    default_group,
     find_group,
     give_to_group,
     is_in_group,
-    let_view,
-    lets_in,
+    is_open_to_own_group,
     open_to_group,
-    usual_group,
 )
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.requests import (
@@ -52,7 +52,7 @@ _LINGER = 250
 """milliseconds that `close` may wait until answers have been delivered."""
 _HANDSHAKE = 3000
 """milliseconds after which a connection that sends nothing is closed."""
-_LOOK = 0.5
+_POLL_INTERVAL = 0.5
 """seconds between two checks that the daemon still runs, while its answer is awaited."""
 
 
@@ -77,13 +77,13 @@ class ControlServer:
 
     def __init__(self, path: Path, group: str = "", viewers: str = VIEWERS) -> None:
         """`group` is the name of a group whose members may send requests, too. If it is empty, the group is `smeg-api`,
-        if this host has it. The members of the group `viewers` may only look."""
-        # These modules use keys, and so a library that is slow to import. The command line imports this module, too.
+        if this host has it. The members of the group `viewers` get read-only access."""
+        # Slow to import, and the command line imports this module for `call`.
         from smeg.edges.disk.keyfiles import private_folder
         from smeg.edges.disk.lock import StateLock
 
         address = _address(path)
-        self._group = find_group(group) if group else usual_group()
+        self._group = find_group(group) if group else default_group()
         if self._group is not None:
             try:
                 open_to_group(path.parent, self._group)
@@ -95,8 +95,10 @@ class ControlServer:
         if self._group is None:
             close_to_groups(path.parent)
             private_folder(path.parent)
-        looking = usual_group(viewers)
-        self._viewers = looking if looking is not None and let_view(path.parent, None, looking) else None
+        viewer_group = default_group(viewers)
+        self._viewers = (
+            viewer_group if viewer_group is not None and allow_viewers(path.parent, None, viewer_group) else None
+        )
         # Take the lock before the bind, because libzmq would take the path away from a running daemon.
         self._lock = StateLock(path.parent)
         self._path = path
@@ -140,7 +142,7 @@ class ControlServer:
         if self._group is not None:
             give_to_group(self._path, self._group)
         if self._viewers is not None:
-            let_view(self._path.parent, self._path, self._viewers)
+            allow_viewers(self._path.parent, self._path, self._viewers)
 
     @property
     def descriptor(self) -> int:
@@ -156,24 +158,24 @@ class ControlServer:
                 head, *rest = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
             except zmq.Again:
                 return None
-            asker, frames = head.bytes, [frame.bytes for frame in rest]
+            client, frames = head.bytes, [frame.bytes for frame in rest]
             try:
-                only_views = self._only_views(int(head.get(zmq.SRCFD)))
+                read_only = self._is_read_only(int(head.get(zmq.SRCFD)))
                 match frames:
                     case [b"", data]:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if only_views and command.name not in VIEWING:
-                    message = "this user can only look at what smeg-node does"
+                if read_only and command.name not in VIEWING:
+                    message = "this user has read-only access to smeg-node"
                     raise RemoteError("no-permission", message, "run this as root, for example with sudo")
-                return asker, command
+                return client, command
             except RemoteError as error:
-                self.reply(asker, error.problem)
+                self.reply(client, error.problem)
 
-    def _only_views(self, descriptor: int) -> bool:
-        """Whether the process at the other end of this connection may only look. Raises `RemoteError` if it may not do
-        that either."""
+    def _is_read_only(self, descriptor: int) -> bool:
+        """Whether the process at the other end of this connection has read-only access. Raises `RemoteError` if it has
+        none."""
         if self._group is self._viewers is None:
             return False
         if is_in_group(descriptor, self._group, if_unknown=self._viewers is None):
@@ -182,14 +184,14 @@ class ControlServer:
             raise RemoteError("no-permission", "this process is not in a group that may use the socket")
         return True
 
-    def reply(self, asker: bytes, answer: Mapping[str, Any] | Problem) -> None:
+    def reply(self, client: bytes, answer: Mapping[str, Any] | Problem) -> None:
         """Answer a request. If the answer cannot be sent as it is, the client gets the problem with it instead."""
         try:
             data = encode_reply(answer)
         except LocalError as error:
             data = encode_reply(error.problem)
         try:
-            self.socket.send_multipart([asker, b"", data], zmq.NOBLOCK)
+            self.socket.send_multipart([client, b"", data], zmq.NOBLOCK)
         except zmq.ZMQError:
             self.dropped += 1
 
@@ -221,19 +223,19 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
     deadline = time.monotonic() + timeout
     request = encode_request(Command(command, arguments))
     address = _address(path)
-    _reach(path)
+    _check_listening(path)
     context = zmq.Context()
     try:
-        asking: zmq.Socket[bytes] = context.socket(zmq.REQ)
-        asking.setsockopt(zmq.MAXMSGSIZE, MAX_REPLY)
-        asking.connect(address)
-        asking.send(request, zmq.NOBLOCK)
-        while not asking.poll(_milliseconds(deadline - time.monotonic())):
+        requester: zmq.Socket[bytes] = context.socket(zmq.REQ)
+        requester.setsockopt(zmq.MAXMSGSIZE, MAX_REPLY)
+        requester.connect(address)
+        requester.send(request, zmq.NOBLOCK)
+        while not requester.poll(_milliseconds(deadline - time.monotonic())):
             if time.monotonic() >= deadline:
                 message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
                 raise LocalError("timeout", message, "see `smeg-cli status`, or allow more time with --timeout")
-            _still(path)
-        answer = decode_reply(asking.recv())
+            _check_still_running(path)
+        answer = decode_reply(requester.recv())
     except zmq.ZMQError as error:
         message = f"cannot talk to smeg-node: {error.strerror}"
         raise LocalError("control-failed", message, "try again") from error
@@ -245,25 +247,25 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
 
 
 def _milliseconds(left: float) -> int:
-    return math.ceil(1000 * min(_LOOK, max(left, 0.0)))
+    return math.ceil(1000 * min(_POLL_INTERVAL, max(left, 0.0)))
 
 
-def _still(path: Path) -> None:
+def _check_still_running(path: Path) -> None:
     try:
-        _reach(path)
+        _check_listening(path)
     except LocalError as error:
         message = "smeg-node stopped before it answered"
         raise LocalError("daemon-stopped", message, "see its log, and start it again") from error
 
 
-def _reach(path: Path) -> None:
+def _check_listening(path: Path) -> None:
     """Check that a daemon listens at this path and lets this user in. A plain connection shows it at once, but ZeroMQ
     would try for ever."""
     try:
         status = path.stat()
         if not stat.S_ISSOCK(status.st_mode):
             raise _not_running(f"{path} is not a socket")
-        if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not lets_in(status):
+        if os.geteuid() not in (0, status.st_uid) and status.st_uid != 0 and not is_open_to_own_group(status):
             raise _no_permission(path)
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
             probe.setblocking(False)

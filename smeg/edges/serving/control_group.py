@@ -1,5 +1,5 @@
 """Lets a group of this host use the control socket. This is for services without privileges, like `smeg-api`. The
-members of another group, `VIEWERS`, may only look.
+members of another group, `VIEWERS`, get read-only access.
 
 Members of the group may pass through the folder of the socket, but not list it, and may connect. The daemon needs no
 capability for that. The owner of a file may give it to a group that its process is in (chown(2)), and may let in any
@@ -25,10 +25,10 @@ from pathlib import Path
 
 from smeg.errors import LocalError
 
-USUAL = "smeg-api"
+API_GROUP = "smeg-api"
 """The group that may use the socket of root's daemon if no other is named, and if this host has it."""
 VIEWERS = "smegmesh"
-"""The group whose members may look at what root's daemon does, if this host has it."""
+"""The group with read-only access to root's daemon, if this host has it."""
 _FOLDER, _SOCKET = 0o710, 0o660
 _ACCESS = "system.posix_acl_access"
 _HEAD, _ENTRY = 4, struct.Struct("<HHI")
@@ -37,7 +37,7 @@ _OWNER, _GROUP, _NAMED, _MASK, _OTHERS = 0x01, 0x04, 0x08, 0x10, 0x20
 _ANY = 0xFFFFFFFF
 _SO_PEERGROUPS = 59
 """From Linux 4.13, see unix(7). Python has no name for it."""
-_MOST = 1024
+_MAX_OPTION_SIZE = 1024
 """bytes that Python reads of a socket option. That is enough for 256 groups."""
 
 
@@ -50,7 +50,7 @@ def find_group(name: str) -> int:
         raise LocalError("no-such-group", f"this host has no group {name}", hint) from None
 
 
-def usual_group(name: str = USUAL) -> int | None:
+def default_group(name: str = API_GROUP) -> int | None:
     """The number of a group that root's daemon lets in without being asked to. None if this host does not have it, or
     if this is not root."""
     try:
@@ -78,7 +78,7 @@ def open_to_group(folder: Path, group: int) -> None:
     if mode & 0o077 & ~_FOLDER or (mode & 0o070 and status.st_gid not in (group, os.getegid())):
         message = f"the folder {folder} is accessible to other users (mode {mode:04o}, group {status.st_gid})"
         raise LocalError("folder-exposed", message, f"chmod 700 {quoted}")
-    _give(folder, group, _FOLDER)
+    _set_group(folder, group, _FOLDER)
 
 
 def close_to_groups(folder: Path) -> None:
@@ -89,7 +89,7 @@ def close_to_groups(folder: Path) -> None:
             folder.chmod(0o700)
 
 
-def let_view(folder: Path, control: Path | None, viewers: int) -> bool:
+def allow_viewers(folder: Path, control: Path | None, viewers: int) -> bool:
     """Let a group pass through a folder or, if `control` is given, connect to this socket in it. Returns whether that
     works: not every file system has access lists."""
     path, right = (folder, 1) if control is None else (control, 2)
@@ -109,7 +109,7 @@ def let_view(folder: Path, control: Path | None, viewers: int) -> bool:
 
 def give_to_group(path: Path, group: int) -> None:
     """Let a group connect to a socket of this process. Raises `LocalError` (`not-in-group`)."""
-    _give(path, group, _SOCKET)
+    _set_group(path, group, _SOCKET)
 
 
 def group_of(path: Path) -> int | None:
@@ -132,7 +132,7 @@ def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_
                 return True
             if group is None:
                 return False
-            others = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MOST)
+            others = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_OPTION_SIZE)
     except OSError as error:
         # The kernel does not list the groups of a process that has too many. The file permissions have already let it
         # in.
@@ -140,12 +140,12 @@ def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_
     return group in struct.unpack(f"{len(others) // 4}I", others)
 
 
-def lets_in(status: os.stat_result) -> bool:
+def is_open_to_own_group(status: os.stat_result) -> bool:
     """Whether a socket was given to a group of this process, and to nobody else."""
     return stat.S_IMODE(status.st_mode) == _SOCKET and status.st_gid in {os.getegid(), *os.getgroups()}
 
 
-def _give(path: Path, group: int, mode: int) -> None:
+def _set_group(path: Path, group: int, mode: int) -> None:
     try:
         try:
             os.chown(path, -1, group)

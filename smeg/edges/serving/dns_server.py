@@ -25,10 +25,10 @@ MAX_UNREAD = 64 * 1024
 """bytes of answers that a client has not read yet. Above this number no more of its queries are read."""
 BATCH = 64
 """UDP queries, and new connections, that are taken at once."""
-READ = 1024
+READ_SIZE = 1024
 """bytes that are read from a connection at once. The answers to the queries in them are all that a connection may hold
 beyond `MAX_UNREAD`."""
-PAUSE = 1.0
+ACCEPT_PAUSE = 1.0
 """seconds without new connections after the file descriptors ran out."""
 _BACKLOG = 64
 _PORTS_TRIED = 8
@@ -59,8 +59,8 @@ class DnsServer:
         self._udp, self._listener = _bind(address, port)
         self.port: int = self._udp.getsockname()[1]
         self._epoll = select.epoll()
-        for one in (self._udp, self._listener):
-            self._epoll.register(one, select.EPOLLIN)
+        for sock in (self._udp, self._listener):
+            self._epoll.register(sock, select.EPOLLIN)
 
     def __str__(self) -> str:
         return f"[{self.address}]:{self.port}" if self.address.version == 6 else f"{self.address}:{self.port}"
@@ -70,22 +70,22 @@ class DnsServer:
         """Readable when `serve` has something to do."""
         return self._epoll.fileno()
 
-    def serve(self, answer: Answer, may_ask: Callable[[Source], bool], now: float) -> None:
+    def serve(self, answer: Answer, is_allowed: Callable[[Source], bool], now: float) -> None:
         """Answer queries that have come. Their number is limited, so that others get their turn."""
         for descriptor, events in self._epoll.poll(0):
             connection = self._connections.get(descriptor)
             if descriptor == self._udp.fileno():
-                self._receive(answer, may_ask, now)
+                self._receive(answer, is_allowed, now)
             elif descriptor == self._listener.fileno():
-                self._accept(may_ask, now)
+                self._accept(is_allowed, now)
             elif connection is not None:
                 if events & ~select.EPOLLOUT:
                     self._read(connection, answer, now)
                 self._write(connection)
 
     def next_deadline(self) -> float | None:
-        quiet = [connection.since + IDLE for connection in self._connections.values()]
-        return min([*quiet, *([self._paused_until] if self._paused_until is not None else [])], default=None)
+        timeouts = [connection.since + IDLE for connection in self._connections.values()]
+        return min([*timeouts, *([self._paused_until] if self._paused_until is not None else [])], default=None)
 
     def tick(self, now: float) -> None:
         """End connections that have been quiet for too long."""
@@ -98,19 +98,19 @@ class DnsServer:
     def close(self) -> None:
         for connection in list(self._connections.values()):
             self._end(connection)
-        for one in (self._udp, self._listener):
-            one.close()
+        for sock in (self._udp, self._listener):
+            sock.close()
         self._epoll.close()
 
     # UDP.
 
-    def _receive(self, answer: Answer, may_ask: Callable[[Source], bool], now: float) -> None:
+    def _receive(self, answer: Answer, is_allowed: Callable[[Source], bool], now: float) -> None:
         for _ in range(BATCH):
             try:
                 query, source = self._udp.recvfrom(MAX_QUERY)
-                made = answer(query, False, now) if may_ask(_address(source)) else None
-                if made is not None:
-                    self._udp.sendto(made, source)
+                response = answer(query, False, now) if is_allowed(_address(source)) else None
+                if response is not None:
+                    self._udp.sendto(response, source)
             except BlockingIOError:
                 return
             except OSError:
@@ -119,53 +119,53 @@ class DnsServer:
 
     # TCP.
 
-    def _accept(self, may_ask: Callable[[Source], bool], now: float) -> None:
+    def _accept(self, is_allowed: Callable[[Source], bool], now: float) -> None:
         for _ in range(BATCH):
             try:
-                one, source = self._listener.accept()
+                sock, source = self._listener.accept()
             except BlockingIOError:
                 return
             except ConnectionError:
                 continue
             except OSError:
-                self._paused_until = now + PAUSE
+                self._paused_until = now + ACCEPT_PAUSE
                 self._epoll.unregister(self._listener)
                 return
-            if not may_ask(_address(source)):
-                one.close()
+            if not is_allowed(_address(source)):
+                sock.close()
                 continue
-            one.setblocking(False)
+            sock.setblocking(False)
             if len(self._connections) >= MAX_CONNECTIONS:
                 self._end(min(self._connections.values(), key=lambda each: each.since))
-            self._connections[one.fileno()] = Connection(one, now)
-            self._epoll.register(one, select.EPOLLIN)
+            self._connections[sock.fileno()] = Connection(sock, now)
+            self._epoll.register(sock, select.EPOLLIN)
 
     def _read(self, connection: Connection, answer: Answer, now: float) -> None:
         if connection.ended or len(connection.unsent) > MAX_UNREAD:
             return
         try:
-            found = connection.socket.recv(READ)
+            data = connection.socket.recv(READ_SIZE)
         except BlockingIOError:
             return
         except OSError:
             connection.ended = True
             connection.unsent.clear()
             return
-        connection.ended = not found
-        connection.unread += found
+        connection.ended = not data
+        connection.unread += data
         at = 0
         while len(connection.unread) >= at + 2:
             size = int.from_bytes(connection.unread[at : at + 2], "big")
             end = at + 2 + size
             if size <= MAX_QUERY and end > len(connection.unread):
                 break
-            made = answer(bytes(connection.unread[at + 2 : end]), True, now) if size <= MAX_QUERY else None
-            if made is None:
+            response = answer(bytes(connection.unread[at + 2 : end]), True, now) if size <= MAX_QUERY else None
+            if response is None:
                 # This is not a query, or there is no time to answer it. The connection ends, because with TCP the
                 # client would wait for an answer.
                 connection.ended = True
                 break
-            connection.unsent += len(made).to_bytes(2, "big") + made
+            connection.unsent += len(response).to_bytes(2, "big") + response
             connection.since = now
             at = end
         del connection.unread[:at]

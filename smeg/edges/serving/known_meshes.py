@@ -7,14 +7,14 @@ from pathlib import Path
 from smeg.edges.serving.control import call
 from smeg.errors import SmegError
 
-PATIENCE = 1.0
+TIMEOUT = 1.0
 """seconds for the daemon to answer."""
 
 
 def known_meshes(socket: Path) -> dict[str, str] | None:
     """The names of the meshes by id. None if no daemon answers on its control socket."""
     try:
-        rows = call(socket, "list-meshes", {}, PATIENCE).get("meshes") or ()
+        rows = call(socket, "list-meshes", {}, TIMEOUT).get("meshes") or ()
     except SmegError:
         return None
     return {str(row.get("id")): str(row.get("name")) for row in rows}

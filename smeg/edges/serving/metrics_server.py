@@ -18,8 +18,8 @@ from smeg.errors import LocalError
 
 MAX_CONNECTIONS = 16
 """One more connection ends the oldest."""
-PATIENCE = 10.0
-"""seconds that a connection may take in total."""
+CONNECTION_TIMEOUT = 10.0
+"""seconds that a connection may last in total."""
 MAX_REQUEST = 8 * 1024
 """bytes."""
 _BACKLOG = 64
@@ -34,8 +34,7 @@ class _Connection:
     since: float
     unread: bytearray = field(default_factory=bytearray)
     unsent: bytearray = field(default_factory=bytearray)
-    waits: bool = False
-    """Whether the request has been read and the page is still to come."""
+    awaits_page: bool = False
     head: bool = False
     """Whether the client asked for the page without its content."""
 
@@ -49,7 +48,7 @@ class MetricsServer:
         self._connections: dict[int, _Connection] = {}
         self._listener = _listen(address, port)
         self.port: int = self._listener.getsockname()[1]
-        self.place = f"[{address}]:{self.port}" if address.version == 6 else f"{address}:{self.port}"
+        self.endpoint = f"[{address}]:{self.port}" if address.version == 6 else f"{address}:{self.port}"
         self._epoll = select.epoll()
         self._epoll.register(self._listener, select.EPOLLIN)
 
@@ -69,63 +68,63 @@ class MetricsServer:
                     self._read(connection)
                 if connection.unsent:
                     self._write(connection)
-        return any(connection.waits for connection in self._connections.values())
+        return any(connection.awaits_page for connection in self._connections.values())
 
     def answer(self, page: str | None) -> None:
         """Send the page to all clients that wait for it. If there is none, they get an error."""
-        for connection in [each for each in self._connections.values() if each.waits]:
+        for connection in [each for each in self._connections.values() if each.awaits_page]:
             if page is None:
                 self._reply(connection, 503, "the daemon is not ready\n")
             else:
                 self._reply(connection, 200, page)
 
     def next_deadline(self) -> float | None:
-        return min((connection.since + PATIENCE for connection in self._connections.values()), default=None)
+        return min((connection.since + CONNECTION_TIMEOUT for connection in self._connections.values()), default=None)
 
     def tick(self, now: float) -> None:
         """End connections that take too long."""
-        for connection in [each for each in self._connections.values() if now >= each.since + PATIENCE]:
-            self._end(connection)
+        for connection in [each for each in self._connections.values() if now >= each.since + CONNECTION_TIMEOUT]:
+            self._disconnect(connection)
 
     def close(self) -> None:
         for connection in list(self._connections.values()):
-            self._end(connection)
+            self._disconnect(connection)
         self._listener.close()
         self._epoll.close()
 
     def _accept(self, now: float) -> None:
         try:
-            one, _ = self._listener.accept()
+            sock, _ = self._listener.accept()
         except OSError:
             # The client has gone again, or there is no file descriptor for it. In case it is the latter, end the oldest
             # connection.
             if self._connections:
-                self._end(min(self._connections.values(), key=lambda each: each.since))
+                self._disconnect(min(self._connections.values(), key=lambda each: each.since))
             return
-        one.setblocking(False)
+        sock.setblocking(False)
         if len(self._connections) >= MAX_CONNECTIONS:
-            self._end(min(self._connections.values(), key=lambda each: each.since))
-        self._connections[one.fileno()] = _Connection(one, now)
-        self._epoll.register(one, select.EPOLLIN)
+            self._disconnect(min(self._connections.values(), key=lambda each: each.since))
+        self._connections[sock.fileno()] = _Connection(sock, now)
+        self._epoll.register(sock, select.EPOLLIN)
 
     def _read(self, connection: _Connection) -> None:
         try:
-            found = connection.socket.recv(MAX_REQUEST)
+            data = connection.socket.recv(MAX_REQUEST)
         except BlockingIOError:
             return
         except OSError:
-            found = b""
-        if not found or connection.waits or connection.unsent:
+            data = b""
+        if not data or connection.awaits_page or connection.unsent:
             # The client has gone, or sends more than one request.
-            self._end(connection)
+            self._disconnect(connection)
             return
-        connection.unread += found
+        connection.unread += data
         if b"\r\n\r\n" in connection.unread:
-            self._ask(connection, bytes(connection.unread))
+            self._handle_request(connection, bytes(connection.unread))
         elif len(connection.unread) > MAX_REQUEST:
             self._reply(connection, 400, "the request is too long\n")
 
-    def _ask(self, connection: _Connection, request: bytes) -> None:
+    def _handle_request(self, connection: _Connection, request: bytes) -> None:
         first, *fields = request.partition(b"\r\n\r\n")[0].decode("latin-1").split("\r\n")
         words = first.split(" ")
         if len(words) != 3 or not words[2].startswith("HTTP/1."):
@@ -137,10 +136,10 @@ class MetricsServer:
         elif words[1].partition("?")[0] != "/metrics":
             self._reply(connection, 404, "there is only /metrics\n")
         else:
-            connection.waits, connection.head = True, words[0] == "HEAD"
+            connection.awaits_page, connection.head = True, words[0] == "HEAD"
 
     def _reply(self, connection: _Connection, status: int, text: str) -> None:
-        connection.waits = False
+        connection.awaits_page = False
         content = text.encode()
         kind = CONTENT_TYPE if status == 200 else "text/plain; charset=utf-8"
         head = f"HTTP/1.1 {status} {_REASONS[status]}\r\nContent-Type: {kind}\r\nContent-Length: {len(content)}\r\n"
@@ -158,9 +157,9 @@ class MetricsServer:
         except OSError:
             connection.unsent.clear()
         if not connection.unsent:
-            self._end(connection)
+            self._disconnect(connection)
 
-    def _end(self, connection: _Connection) -> None:
+    def _disconnect(self, connection: _Connection) -> None:
         del self._connections[connection.socket.fileno()]
         connection.socket.close()
 
@@ -172,10 +171,10 @@ def _is_loopback(fields: list[str]) -> bool:
 
 
 def _names_loopback(host: str) -> bool:
-    found = _HOST.fullmatch(host)
-    if found is None:
+    match = _HOST.fullmatch(host)
+    if match is None:
         return False
-    name = found["v6"] or found["name"]
+    name = match["v6"] or match["name"]
     try:
         return ip_address(name).is_loopback
     except ValueError:
@@ -184,13 +183,13 @@ def _names_loopback(host: str) -> bool:
 
 def _listen(address: IPv4Address | IPv6Address, port: int) -> socket.socket:
     family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
-    one = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+    sock = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     try:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        one.bind((str(address), port))
-        one.listen(_BACKLOG)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.bind((str(address), port))
+        sock.listen(_BACKLOG)
     except OSError as error:
-        one.close()
+        sock.close()
         message = f"cannot serve metrics at {address} port {port}: {error.strerror}"
         raise LocalError("metrics-unusable", message, "choose another metricsListen") from error
-    return one
+    return sock

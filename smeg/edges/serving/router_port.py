@@ -27,29 +27,29 @@ class RouterPort:
         self._own = "TCP", number
         self._mappings = PortMappings(os.urandom(12), _LEASE)
         self._thread = ThreadPoolExecutor(1, "router-port")
-        self._keeping: asyncio.Task[None] | None = None
+        self._renewal: asyncio.Task[None] | None = None
 
     async def open(self) -> Endpoint | None:
         """Ask the router to open the port, and wait for its answer. Returns the endpoint, or None if the router does
         not open it."""
-        place = await self._look()
-        if self._keeping is None:
-            self._keeping = asyncio.create_task(self._keep_open())
-        return place
+        endpoint = await self._renew()
+        if self._renewal is None:
+            self._renewal = asyncio.create_task(self._keep_open())
+        return endpoint
 
     async def close(self) -> None:
-        if self._keeping is not None:
-            self._keeping.cancel()
+        if self._renewal is not None:
+            self._renewal.cancel()
         await asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.close)
         self._thread.shutdown()
 
     async def _keep_open(self) -> None:
         while True:
             await asyncio.sleep(self._mappings.next_look())
-            await self._look()
+            await self._renew()
 
-    async def _look(self) -> Endpoint | None:
-        asked = asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.keep_open, [self._own])
+    async def _renew(self) -> Endpoint | None:
+        request = asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.keep_open, [self._own])
         with suppress(LocalError):
-            return (await asked)[self._own]
+            return (await request)[self._own]
         return None
