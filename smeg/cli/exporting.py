@@ -10,6 +10,7 @@ import os
 import sys
 from collections.abc import Iterable, Mapping
 from contextlib import nullcontext, suppress
+from ipaddress import IPv4Network, ip_network
 from pathlib import Path
 from typing import Any
 
@@ -142,7 +143,23 @@ def made_static(
     asked = {"mesh": mesh, "name": spelt(name), "wireguard": wireguard_text(x25519_public(key))}
     plan = ask("plan", {"mesh": mesh})
     added = ask("add-static", {**asked, **({"expires": expires} if expires is not None else {})})
+    shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
+    plan = {**plan, "routes": [*(plan.get("routes") or []), *shared]}
     return added, static_client(added, plan, wireguard_text(key.reveal()), dns, zone)
+
+
+def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]) -> list[str]:
+    """The IPv4 networks outside the mesh's own by which a device reaches what members share: the ranges from `--as`,
+    and networks without a range. One that contains an endpoint of the peer is left out, or the tunnel would lead
+    through itself."""
+    rows = [row for row in ask("shares", {})["shares"] if row["mesh"] == plan["mesh"]["name"]]
+    networks = {ip_network(row["range"] or row["network"]) for row in rows}
+    excluded = [IPv4Network(plan["ipv4"])]
+    for endpoint in endpoints:
+        with suppress(ValueError):
+            excluded.append(IPv4Network(endpoint.rpartition(":")[0]))
+    four = sorted(network for network in networks if isinstance(network, IPv4Network))
+    return [str(network) for network in four if not any(map(network.overlaps, excluded))]
 
 
 @click.command("delete-static")

@@ -17,7 +17,9 @@ from smeg.dns_labels import spelt
 from smeg.errors import LocalError
 
 pass_settings = click.make_pass_decorator(Settings, ensure=True)
-PUBLISHED = 3.0
+NONE = "none"
+"""Instead of a network: the members have no IPv4 addresses."""
+PUBLISH_TIMEOUT = 3.0
 """seconds in which a new share is published."""
 
 
@@ -69,7 +71,7 @@ def share_network(
         hint = f"run `{command}` on an admin's machine, then this again"
         raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
     ask("share", {"network": net, "site": place, "translated": translate, "range": also_as})
-    until = time.monotonic() + PUBLISHED
+    until = time.monotonic() + PUBLISH_TIMEOUT
     while True:
         rows = [row for row in ask("shares", {})["shares"] if (row["node"], row["network"]) == (own, net)]
         if rows or time.monotonic() > until:
@@ -131,6 +133,28 @@ def mesh_range(text: str) -> str:
         raise click.BadParameter(f"{error}; choose one such as 10.20.0.0/16") from None
 
 
+def mesh_range_or_none(text: str) -> str:
+    return text if text == NONE else mesh_range(text)
+
+
+def start_ipv4(ask: Ask, mesh_id: str, net: str | None = None) -> None:
+    """Give the members of a new mesh IPv4 addresses in the network `net`, or `NONE`. The default is a network that this
+    host does not use. Raises `LocalError`."""
+    net = net or _unused_range(mesh_id)
+    if net != NONE:
+        set_ipv4(ask, mesh_id, net)
+
+
+def _unused_range(mesh_id: str) -> str:
+    """The network that follows from the id of a mesh, unless this host has routes to all of 10.0.0.0/8."""
+    # Slow to import.
+    from smeg.edges.system.host_routes import routed_ipv4
+    from smeg.model.ipv4 import free_range, network_of
+
+    usual, routed = network_of(mesh_id).network, routed_ipv4()
+    return str(free_range(routed) or NONE) if any(map(usual.overlaps, routed)) else str(usual)
+
+
 @click.command()
 @mesh_argument
 @click.argument("switch", type=click.Choice(["on", "off"]))
@@ -159,7 +183,7 @@ def ipv4(settings: Settings, mesh: str, switch: str, net: str | None) -> None:
 def switch_ipv4(ask: Ask, mesh: str, on: bool, net: str = "") -> str:
     """Give all members of a mesh IPv4 addresses in the network `net`, or take them back. An admin's node signs this.
     Any other node only asks the members, in all of its meshes. Returns what `set_ipv4` does. Raises `LocalError`."""
-    signed = set_ipv4(ask, mesh, net if on else "none")
+    signed = set_ipv4(ask, mesh, net if on else NONE)
     if on and signed:
         return signed
     if on and not any(each["may_ask_for_ipv4"] for each in ask("shares", {})["meshes"]):
@@ -175,7 +199,7 @@ def set_ipv4(ask: Ask, mesh: str, net: str) -> str:
     try:
         return str(ask("set-ipv4", {"mesh": mesh, "range": net})["range"])
     except LocalError as error:
-        if error.problem.code != "not-an-admin" or net not in ("", "none"):
+        if error.problem.code != "not-an-admin" or net not in ("", NONE):
             raise
         return ""
 

@@ -115,7 +115,7 @@ def test_two_nodes_of_one_name_have_to_say_whether_they_are_at_one_site(daemon: 
 
 
 def test_the_reason_is_shown_if_members_do_not_reach_the_network(daemon: CannedDaemon, monkeypatch) -> None:
-    monkeypatch.setattr(sharing, "PUBLISHED", 0.0)
+    monkeypatch.setattr(sharing, "PUBLISH_TIMEOUT", 0.0)
     answer(daemon, True)
     problem = {"code": "network-lost", "message": f"this host has no route to {OFFICE}", "hint": "restore the link"}
     daemon.answers["status"] = {"node": "a" * 52, "name": "paris", "problems": [problem, {**problem, "message": "no"}]}
@@ -129,3 +129,18 @@ def test_what_is_no_network_is_refused_with_an_example(daemon: CannedDaemon) -> 
     result = typed(daemon, "share", "192.168.1.0/33")
     assert (result.exit_code, daemon.asked) == (2, [])
     assert "192.168.1.0/24" in result.stderr
+
+
+def test_a_phone_gets_routes_to_what_is_shared_outside_the_network_of_the_mesh(daemon: CannedDaemon) -> None:
+    shared = [
+        ("192.168.1.0/24", "10.7.130.0/24", "home"),
+        ("172.30.0.0/16", "172.21.0.0/16", "home"),
+        ("172.29.0.0/16", "", "home"),
+        ("198.51.0.0/16", "", "home"),
+        ("172.28.0.0/16", "", "work"),
+    ]
+    daemon.answers["shares"] = {"shares": [dict(zip(("network", "range", "mesh"), row, strict=True)) for row in shared]}
+    daemon.answers["plan"] = {"mesh": {"name": "home"}, "ipv4": "10.7.0.0/16"}
+    daemon.answers["add-static"] = {"prefix": "fd07::/64", "endpoints": ["198.51.100.1:51820"]}
+    file = typed(daemon, "export", "home", "--static", "phone").stdout
+    assert "AllowedIPs = fd07::/64, 10.7.0.0/16, 172.21.0.0/16, 172.29.0.0/16\n" in file

@@ -132,16 +132,22 @@ def test_who_is_in_a_network_with_the_same_addresses_is_told_how_to_move_the_mes
 
 
 def test_a_phone_reaches_the_office_and_the_members_over_ipv4(sites: Sites) -> None:
+    printer = sites.world.hosts["printer-office"]
+    for host, address in ((printer, "172.30.3.4/16"), (sites.one.host, "172.30.0.1/16")):
+        host.run(["ip", "address", "add", address, "dev", "lan"])
+    sites.one.cli("share", "172.30.0.0/16", "--as", "172.21.0.0/16")
+    sites.reaches(sites.flat, "172.21.3.4", "office")
     said = sites.flat.cli("export", MESH, "--static", "phone").stdout
     phone = sites.world.host("phone")
     (phone.folder / "wg0.conf").write_text(said)
     phone.run(["wg-quick", "up", "./wg0.conf"])
     members = {row["name"]: str(row["ipv4"]) for row in sites.flat.call("members", mesh=MESH)["members"]}
-    for address in (sites.other_address(sites.two), sites.other_address(sites.flat)):
+    for address in (sites.other_address(sites.two), sites.other_address(sites.flat), "172.21.3.4"):
         wait_for(f"the phone reaches {address}", lambda address=address: answering(phone, address) != "", 20)
     for name in ("one", "flat"):
         argv = ["ping", "-c1", "-W1", members[name]]
         wait_for(f"the phone pings {name}", lambda argv=argv: phone.run(argv, check=False).returncode == 0, 20)
+    sites.one.call("unshare", network="172.30.0.0/16")
 
 
 def test_a_network_can_be_shared_through_which_the_tunnel_itself_leads(sites: Sites) -> None:
