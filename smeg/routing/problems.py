@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.errors import Problem
-from smeg.model.ipv4 import plain
+from smeg.model.ipv4 import free_range, plain
 from smeg.model.load_sharing import DEFAULT
+
+EXIT_GONE = "exit-gone"
+IPV4_CLASH = "ipv4-clash"
 
 
 def advertise_refused(prefix: IPv4Network | IPv6Network) -> Problem:
@@ -34,3 +37,17 @@ def bridged_around(apart: str, bridged: str) -> Problem:
 def name_doubled(name: str, mesh: str) -> Problem:
     what = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
     return Problem("name-doubled", what, f"use ids instead of names in the configuration; this mesh is {mesh}")
+
+
+def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
+    message = f"this host has no IPv4 in its mesh, because another of its networks overlaps {mesh}"
+    free = free_range(taken) or "RANGE"
+    hint = f"to move the mesh to another network, run `smeg-cli ipv4 on --range {free}` on an admin's machine"
+    return Problem(IPV4_CLASH, message, hint)
+
+
+def exit_gone(name: str, blocks_ipv4: bool) -> Problem:
+    why = f"the exit {name} is gone" if name else "there is no exit"
+    message = f"{'Traffic' if blocks_ipv4 else 'IPv6 traffic'} to the internet is blocked, because {why}"
+    hint = "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`"
+    return Problem(EXIT_GONE, message, hint)

@@ -3,14 +3,21 @@ packets to the internet that leave the host by another way, while everything fai
 
 from __future__ import annotations
 
+import os
 import re
+import select
 import sys
 from dataclasses import dataclass
+from functools import partial
+from itertools import product
+from subprocess import Popen
 
 import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.edges.wireguard.routes import PROTOCOL
+from tests.daemons import busy_user
+from tests.daemons.lans import plug
 from tests.daemons.test_default_route import WEB, ip, pings
 from tests.nodes import Node, all_at_once, form_mesh, left_over, wait_for
 
@@ -30,26 +37,7 @@ table inet watch {{
   }}
 }}
 """
-ECHO = """
-import socket
-server = socket.create_server(("::", 7), family=socket.AF_INET6)
-print("listens", flush=True)
-while True:
-    one, _ = server.accept()
-    one.sendall(b"welcome")
-"""
-TALK = f"""
-import socket, sys
-one = socket.create_connection(("{WEB}", 7), 10)
-one.recv(9)
-print("open", flush=True)
-sys.stdin.readline()
-one.settimeout(10)
-try:
-    one.send(b"x"); one.recv(9); one.send(b"x"); print("goes on")
-except OSError as error:
-    print(type(error).__name__)
-"""
+BUSY_USER = [sys.executable, busy_user.__file__]
 
 
 @dataclass
@@ -63,10 +51,11 @@ class Places:
         """Whether the internet answers programs, also those that choose this host's own address."""
         return all(self.answers())
 
-    def answers_inside(self) -> bool:
-        """Whether the internet answers, and no packet came by the local network."""
-        before = self.seen()
-        return self.bound() and self.seen() == before
+    def busy_user(self) -> Popen[bytes]:
+        """Start downloads from the internet, and a stream of datagrams to it."""
+        user = self.near.host.converse([*BUSY_USER, "use", WEB, WEB_4])
+        assert line(user) == "ready"
+        return user
 
     def answers(self) -> list[bool]:
         """Whether the internet answers: by IPv6 and IPv4, first without and then with a chosen source address."""
@@ -94,6 +83,16 @@ class Places:
 
     def problems(self) -> list[str]:
         return [problem["code"] for problem in self.near.call("status", mesh=None)["problems"]]
+
+
+def line(program: Popen[bytes]) -> str:
+    """The next line that a program prints."""
+    assert program.stdout is not None
+    text = b""
+    while not text.endswith(b"\n"):
+        assert select.select([program.stdout], [], [], 30)[0], "it prints nothing"
+        text += os.read(program.stdout.fileno(), 1) or b"\n"
+    return text.decode().strip()
 
 
 def four(host: Host, *commands: str) -> None:
@@ -131,6 +130,7 @@ def places(world: World) -> Places:
     for program in ("iptables", "ip6tables"):
         # As Docker does.
         leading.host.run([program, "-P", "FORWARD", "DROP"])
+    assert line(web.converse([*BUSY_USER, "serve"])) == "ready"
     all_at_once(node.start for node in (near, leading))
     form_mesh([leading, near], MESH)
     return Places(near, leading, gate, web)
@@ -141,28 +141,37 @@ def test_one_command_each_makes_an_exit_and_uses_it(places: Places) -> None:
     assert "smeg-cli exit offer" in near.cli("exit", "use", check=False).stderr
     assert "exit offer --stop" in leading.cli("exit", "offer").stderr
     wait_for("the exit is known", lambda: near.call("exits")["exits"] != [], 20)
-    echo = places.web.converse([sys.executable, "-c", ECHO])
-    assert echo.stdout is not None
-    assert echo.stdout.readline() == b"listens\n"
-    talk = near.host.converse([sys.executable, "-c", TALK])
-    assert talk.stdout is not None
-    assert talk.stdout.readline() == b"open\n"
-    said = near.cli("exit", "use", "exit").stderr
-    assert "exit off" in said
-    wait_for("the internet answers through the exit", places.answers_inside, 20)
+    user = places.busy_user()
+    near.call("exit", use=True, node="", or_direct=False)
+    wait_for("the filter is loaded", (near.host.folder / "state/exit.nft").exists, 10)
     before = places.seen()
-    assert talk.communicate(b"\n", 30)[0] == b"ConnectionResetError\n", "connections from before end at once"
-    assert places.bound()
+    assert [line(user), line(user)] == ["ConnectionResetError"] * 2, "connections from before end at once"
+    user.communicate(b"\n", 10)
+    assert "exit off" in near.cli("exit", "use", "exit").stderr
+    wait_for("the internet answers through the exit", places.bound, 20)
     assert places.resolves()
-    assert places.seen() == before
+    assert places.seen() == before, "nothing has left directly since the daemon answered"
     assert not pings(near.host, NEIGHBOUR), "an exit does not open its own networks"
     for own in (OWN, OWN_4):
         assert pings(places.web, own), "whoever asks from outside gets an answer outside"
 
 
+def test_shared_public_networks_are_reached_beside_the_exit(places: Places, world: World) -> None:
+    near, leading = places.near, places.leading
+    for node, network in ((near, "198.51.100"), (leading, "192.0.2")):
+        plug(world, node.host, f"{network}.1/24", node.name)
+        plug(world, world.host(f"behind-{node.name}"), f"{network}.20/24", node.name)
+    leading.call("grant", mesh=MESH, node="near", prefixes=["198.51.100.0/24"])
+    leading.cli("share", "192.0.2.0/24")
+    wait_for("it may share", lambda: near.cli("share", "198.51.100.0/24", check=False).returncode == 0, 10)
+    for node, target in product((near, leading), ("198.51.100.20", "192.0.2.20")):
+        wait_for(f"{node.name} reaches {target}", partial(node.pings, target), 10)
+    near.host.run(["ping", "-c1", "-i0.2", "-w3", "-I", OWN_4, "192.0.2.20"])
+
+
 def test_nothing_leaves_by_another_way_than_the_exit(places: Places) -> None:
     near, leading = places.near, places.leading
-    before = places.seen()
+    before, user = places.seen(), places.busy_user()
     ip(near.host, "route", "add", "2000::/3", "via", GATE)
     four(near.host, f"route add 0.0.0.0/1 via {GATE_4}", f"route add 128.0.0.0/1 via {GATE_4}")
     assert places.bound(), "a router has announced a route to the whole internet"
@@ -186,9 +195,11 @@ def test_nothing_leaves_by_another_way_than_the_exit(places: Places) -> None:
     assert not places.resolves()
     wait_for("the reason is shown", lambda: places.problems() == ["exit-gone"], 30)
     assert not any(places.answers())
+    user.communicate(b"\n", 10)
     assert places.seen() == before
     near.cli("exit", "use", "--or-direct")
     wait_for("traffic leaves directly", places.bound, 20)
+    assert places.busy_user().communicate(b"\n", 10)[0] == b"", "connections work without the exit"
     wait_for("no problem is left", lambda: places.problems() == [], 10)
     near.cli("exit", "use")
     wait_for("it is kept in again", lambda: not any(places.answers()), 20)

@@ -11,7 +11,8 @@ import pytest
 
 from smeg.edges.system.filter_table import FilterTable
 from smeg.edges.wireguard.exit_filter import FAMILY
-from smeg.edges.wireguard.offer_filter import TABLE, Offered, offer_filter
+from smeg.edges.wireguard.offer_filter import TABLE, offer_filter
+from smeg.model.host_plan import Offered
 from smeg.model.shares import Share
 
 LAN, PRINTER, OTHER = (IPv4Network(text) for text in ("192.168.1.0/24", "192.168.1.20/32", "172.16.0.0/12"))

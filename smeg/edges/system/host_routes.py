@@ -18,6 +18,7 @@ from pathlib import Path
 
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.ipv4 import EVERYTHING, mapped, plain
+from smeg.model.shares import WIDEST
 from smeg.prefixes import prefix
 
 _ROUTES = Path("/proc/net/ipv6_route")
@@ -62,9 +63,11 @@ def reaches(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Reach, R
 
 
 def routed_ipv4() -> list[IPv4Network]:
-    """The IPv4 networks to which this host has routes, without the meshes and the default route."""
+    """The IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of it
+    that VPNs add."""
     routes = (route for route in ipv4_routes(_read(_ROUTES_4)) if not route.interface.startswith(MESH_PREFIX))
-    return [found for route in routes if isinstance(found := plain(route.prefix), IPv4Network) and found.prefixlen]
+    networks = (plain(route.prefix) for route in routes)
+    return [network for network in networks if isinstance(network, IPv4Network) and network.prefixlen >= WIDEST]
 
 
 def ipv6_routes(table: str) -> Iterator[HostRoute]:

@@ -7,8 +7,8 @@ from which `smeg-exit.service` loads the table at boot, before there is a networ
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses, ip_network
 from pathlib import Path
 
@@ -16,12 +16,13 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.system.commands import run
 from smeg.edges.system.filter_table import FilterTable
 from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addresses
-from smeg.edges.wireguard.exit_filter import FAMILY, TABLE, GuardSettings, exit_filter
-from smeg.edges.wireguard.exit_ipv4 import BLOCKED, lead, take_back
-from smeg.edges.wireguard.host_ipv4 import Way
+from smeg.edges.wireguard.exit_filter import FAMILY, TABLE, exit_filter
+from smeg.edges.wireguard.exit_ipv4 import BLOCKED, remove_exit_routes, route_to_exit
+from smeg.edges.wireguard.host_ipv4 import first_client_port
 from smeg.edges.wireguard.route_socket import RouteSocket
 from smeg.edges.wireguard.routes import PROTOCOL, UNMARKED_TABLE, Routes
 from smeg.errors import LocalError, Problem
+from smeg.model.host_plan import Attachment, GuardSettings
 
 FILE = "exit.nft"
 """In the state folder. It exists while traffic can leave only by an exit."""
@@ -29,7 +30,7 @@ OPEN = "exit-open"
 """The code of the problem that traffic can leave by another way than the exit."""
 INSTALL = "install nftables (on Debian: `sudo apt install nftables`)"
 _SIX = ("ip", "-6", "route")
-_PLACE = (*BLOCKED.split(), "table", str(UNMARKED_TABLE), "proto", str(PROTOCOL))
+_BLOCKED_ROUTE = (*BLOCKED.split(), "table", str(UNMARKED_TABLE), "proto", str(PROTOCOL))
 
 
 class ExitGuard:
@@ -46,14 +47,14 @@ class ExitGuard:
         """Whether this host is guarded, perhaps since an earlier daemon."""
         return self._file.exists()
 
-    def keep(self, settings: GuardSettings, way: Way | None) -> Problem | None:
-        """Set up everything that is missing. Returns the problem if traffic can leave by another way than the exit.
-        `way` leads to the exit for IPv4."""
-        run([*_SIX, "del" if settings.or_direct else "replace", *_PLACE])
+    def keep(self, settings: GuardSettings, attachments: Sequence[Attachment]) -> Problem | None:
+        """Set up everything that is missing. Returns the problem if traffic can bypass the exit. IPv4 takes the first
+        of `attachments`."""
+        run([*_SIX, "del" if settings.or_direct else "replace", *_BLOCKED_ROUTE])
         if settings.ipv4:
-            lead(way, settings.or_direct)
-        links = tuple(collapse_addresses(link for link in own_networks() if isinstance(link, IPv6Network)))
-        rules = exit_filter(os.geteuid(), settings if settings.ipv4 else replace(settings, links=links))
+            route_to_exit(attachments[0] if attachments else None, settings.or_direct)
+        links = collapse_addresses(link for link in own_networks() if isinstance(link, IPv6Network))
+        rules = exit_filter(settings, os.geteuid(), first_client_port(), links)
         if error := self._table.keep(rules):
             return _open(error)
         text = self._table.text(rules).encode()
@@ -76,8 +77,8 @@ class ExitGuard:
         self._saved = b""
         with suppress(FileNotFoundError):
             self._file.unlink()
-        run([*_SIX, "del", *_PLACE])
-        take_back()
+        run([*_SIX, "del", *_BLOCKED_ROUTE])
+        remove_exit_routes()
         ip = RouteSocket()
         try:
             routes = Routes(ip)

@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import socket
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from pathlib import Path
 from typing import Any
 
 import orjson
 
+from smeg.edges.system.address_guard import AddressGuard
 from smeg.edges.system.commands import run
-from smeg.edges.system.interfaces import ipv4_addresses
+from smeg.edges.system.interfaces import MESH_PREFIX, ipv4_addresses
 from smeg.edges.wireguard.routes import METRIC
 from smeg.edges.wireguard.rules import GOSSIP_RULE, HOST_RULE, PROTOCOL, UNMARKED_RULE
 from smeg.model.device import MARK
 from smeg.model.exits import GOSSIP_DSCP
+from smeg.model.host_plan import Attachment
 from smeg.model.ipv4 import PRIVATE, is_private
 from smeg.model.shares import WIDEST
 
@@ -28,76 +30,81 @@ _RULES = (
 )
 HOST = 32
 """The prefix length of an address in a mesh."""
+_USUAL_CLIENT_PORT = 32768
 _SYSCTLS = Path("/proc/sys/net/ipv4")
 
 
-@dataclass(frozen=True, slots=True)
-class Way:
-    """This host's place in the IPv4 network of a mesh."""
+class HostIpv4:
+    """Keeps the IPv4 addresses of the mesh interfaces, and the routes through them."""
 
-    interface: str
-    address: IPv4Address
-    network: IPv4Network
-    """The network of the mesh."""
-    overlay: IPv6Network
-    """The same for IPv6."""
-    leads: bool = False
-    """Whether there is an exit for IPv4 now."""
-    beyond: tuple[IPv4Network, ...] = ()
-    """The networks that members share."""
-    devices: IPv4Network | None = None
-    """Contains the devices without a daemon that connect to this host."""
+    def __init__(self) -> None:
+        self._guards: dict[str, AddressGuard] = {}
+        """The filters that keep neighbours away from these addresses, by interface."""
+        self._has_shared_routes = True
+        """Whether there may be routes to shared networks. An earlier daemon may have left some."""
+
+    def keep(self, attachments: Iterable[Attachment], detached: Iterable[str]) -> None:
+        """Have IPv4 in exactly these meshes. `detached` are the interfaces of the others."""
+        self.forget_gone()
+        for interface in filter(_is_connected, detached):
+            disconnect(interface)
+            self._guards.pop(interface, AddressGuard(interface, "ip")).close()
+        existing = mesh_interfaces()
+        shared: dict[IPv4Network, str] = {}
+        for each in (each for each in attachments if each.interface in existing):
+            self._guards.setdefault(each.interface, AddressGuard(each.interface, "ip")).keep([each.address])
+            _connect(each)
+            # If two meshes have the same network, the first one counts.
+            shared = dict.fromkeys(each.shared, each.interface) | shared
+        if shared or self._has_shared_routes:
+            route_shared(shared)
+        self._has_shared_routes = bool(shared)
+
+    def forget_gone(self) -> None:
+        """Remove the filters of interfaces that no longer exist."""
+        for interface in self._guards.keys() - mesh_interfaces():
+            self._guards.pop(interface).close()
 
 
-def connect(way: Way) -> None:
+def mesh_interfaces() -> set[str]:
+    return {name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX)}
+
+
+def _connect(attachment: Attachment) -> None:
     """Set the address, and the routes to the members and devices."""
-    name, own = way.interface, way.address
+    name, own, network = attachment.interface, attachment.address, attachment.network
     commands = []
     for address in _addresses(name):
         if address != own:
             commands.append(f"address del {address}/32 dev {name}")
-        if address not in way.network:
+        if address not in network:
             # An admin has given the mesh another network.
-            former = IPv4Interface((address, way.network.prefixlen)).network
+            former = IPv4Interface((address, network.prefixlen)).network
             commands.append(f"route del {former} dev {name} proto {PROTOCOL}")
     # Removing the first address could remove the others, so the new one comes last.
     commands.append(f"address replace {own}/32 dev {name}")
-    networks = [way.network, *([way.devices] if way.devices is not None else [])]
-    commands += [f"route replace {network} dev {name} metric {METRIC} proto {PROTOCOL}" for network in networks]
+    networks = [network, *([attachment.devices] if attachment.devices is not None else [])]
+    commands += [f"route replace {each} dev {name} metric {METRIC} proto {PROTOCOL}" for each in networks]
     apply(commands)
     # Answers may come by this interface, although the host's own routes lead to the sender by another.
     set_sysctl(f"conf/{name}/rp_filter", "2")
 
 
-class SharedRoutes:
-    """The routes to the networks that members share, in a table of their own, and the rules that lead there.
+def route_shared(interfaces: Mapping[IPv4Network, str]) -> None:
+    """Have routes to exactly these shared networks, in a table of their own, and the rules that lead there.
 
     The host's own routes come first, but for very wide ones such as the default route. So a host reaches the networks
     that it is in directly. Packets of WireGuard and of gossip never take these routes, because the tunnel to the member
     may itself lead through such a network."""
-
-    def __init__(self) -> None:
-        self._are_there = True
-        """Whether there may be any. An earlier daemon may have left some."""
-
-    def keep(self, ways: Iterable[Way]) -> None:
-        """Have exactly the routes of these meshes. If two meshes have the same network, the first one counts."""
-        wanted: dict[IPv4Network, str] = {}
-        for way in ways:
-            for network in way.beyond:
-                wanted.setdefault(network, way.interface)
-        if not wanted and not self._are_there:
-            return
-        there = {IPv4Network(row["dst"]) for row in _listed("route", "show", "table", str(SHARED_TABLE))}
-        place = f"table {SHARED_TABLE} proto {PROTOCOL}"
-        apply(
-            [
-                *(f"rule {'add' if wanted else 'del'} {rule} protocol {PROTOCOL}" for rule in _RULES),
-                *(f"route replace {network} dev {name} {place}" for network, name in sorted(wanted.items())),
-                *(f"route del {network} {place}" for network in sorted(there - wanted.keys())),
-            ]
-        )
-        self._are_there = bool(wanted)
+    routed = {IPv4Network(row["dst"]) for row in _listed("route", "show", "table", str(SHARED_TABLE))}
+    table = f"table {SHARED_TABLE} proto {PROTOCOL}"
+    apply(
+        [
+            *(f"rule {'add' if interfaces else 'del'} {rule} protocol {PROTOCOL}" for rule in _RULES),
+            *(f"route replace {network} dev {name} {table}" for network, name in sorted(interfaces.items())),
+            *(f"route del {network} {table}" for network in sorted(routed - interfaces.keys())),
+        ]
+    )
 
 
 def _addresses(interface: str) -> list[IPv4Address]:
@@ -113,12 +120,12 @@ def _listed(*command: str) -> list[dict[str, Any]]:
     return found
 
 
-def is_connected(interface: str) -> bool:
+def _is_connected(interface: str) -> bool:
     return any(each.interface == interface and is_private(IPv4Network(each.address)) for each in ipv4_addresses())
 
 
 def disconnect(interface: str) -> None:
-    """Undo `connect`."""
+    """Remove the IPv4 address of a mesh interface, and the routes to its members."""
     addresses = (f"address flush dev {interface} to {network}" for network in PRIVATE)
     apply([*addresses, f"route flush dev {interface} proto {PROTOCOL}"])
 
@@ -126,6 +133,14 @@ def disconnect(interface: str) -> None:
 def apply(commands: Iterable[str]) -> None:
     """Run commands of `ip -4`. Some of them fail because what they do is done already."""
     run(["ip", "-4", "-force", "-batch", "-"], "".join(f"{command}\n" for command in commands))
+
+
+def first_client_port() -> int:
+    """The lowest port that the kernel gives to programs that connect to others, in both families."""
+    try:
+        return int((_SYSCTLS / "ip_local_port_range").read_text().split()[0])
+    except OSError:
+        return _USUAL_CLIENT_PORT
 
 
 def set_sysctl(name: str, value: str) -> None:

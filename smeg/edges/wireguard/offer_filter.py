@@ -2,37 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses
 from typing import Literal
 
 from smeg.edges.system.packet_filters import OWN_TABLES
 from smeg.edges.wireguard.exit_filter import MESHES, near
 from smeg.model.device import EXIT_MARK
-from smeg.model.shares import Share
+from smeg.model.host_plan import Network, Offered
 
 TABLE = f"{OWN_TABLES}offer"
-Network = IPv4Network | IPv6Network
 _FAMILIES = (("ip", 4), ("ip6", 6))
-
-
-@dataclass(frozen=True, slots=True)
-class Offered:
-    """The networks that members reach through this host."""
-
-    is_exit: bool = False
-    """Whether they reach the internet."""
-    behind: frozenset[IPv6Network] = frozenset()
-    """The IPv6 networks."""
-    translated: frozenset[IPv6Network] = frozenset()
-    """The IPv6 networks in which members appear with an address of this host."""
-    shares: tuple[Share, ...] = ()
-    """The IPv4 networks."""
-    devices: tuple[IPv4Network, ...] = ()
-    """Contain the devices without a daemon that reach others over IPv4 through this host."""
-    ranges: Mapping[IPv4Network, IPv4Network] = field(default_factory=dict)
-    """The range that stands for a network in a mesh → the network."""
 
 
 def offer_filter(
@@ -53,7 +33,7 @@ def offer_filter(
     to_networks = [f"dnat ip prefix to ip daddr map {{ {ranges} }}"] if ranges else []
     guarded = [f'iifname {MESHES} ip daddr 127.0.0.0/8 drop comment "only DNS may get there, by the next chain"']
     names = _names([*meshes, *networks], servers) if exits else ()
-    arriving = [f"iifname != {MESHES} accept", *to_networks, *names]
+    arriving = [f"iifname {MESHES} {rule}" for rule in (*to_networks, *names)]
     # Machines in a shared network cannot begin connections to members, but they may use the exit of this host.
     inwards = f"iifname != {MESHES} oifname {MESHES} meta mark != {EXIT_MARK:#x} ct direction original"
     passing = [
