@@ -12,25 +12,25 @@ from fastapi.staticfiles import StaticFiles
 
 from smeg import __version__
 from smeg.api import admins, changing, configuration, events, exits, pictures, predecessor_paths, reading, rules, shares
-from smeg.api.answers import install_refusals, known_parameters
+from smeg.api.answers import install_error_handlers, known_parameters
 from smeg.api.daemon import Daemon
 from smeg.api.models import Failure
 
 PAGE = Path(__file__).parent / "page"
 
-_SAID = {
-    400: "What is asked makes no sense.",
+_ERROR_STATUSES = {
+    400: "An argument is invalid.",
     401: "No token, or a wrong one.",
-    403: "From another site, or for another host.",
+    403: "The request comes from another site, or names another host.",
     404: "There is no such mesh, node, service or path.",
     408: "The body did not come in time.",
-    409: "It cannot be done as things are.",
+    409: "The present state does not allow this.",
     413: "The body is too long.",
     415: "The body is not JSON.",
     422: "The request does not have the form that is described here.",
     429: "Too many requests, or streams.",
     501: "A program that this needs is not installed.",
-    502: "The daemon's answer makes no sense here: it is of another release.",
+    502: "The daemon's answer cannot be read, because it is of another release.",
     503: "The daemon does not run, or is not ready.",
     504: "The daemon did not answer in time.",
 }
@@ -40,7 +40,7 @@ def make_app(daemon: Daemon) -> FastAPI:
     app = FastAPI(
         title="smegmesh",
         version=__version__,
-        summary="The meshes of a node: all that smeg-cli can do.",
+        summary="The meshes of a node: everything that smeg-cli can do.",
         openapi_url="/api/openapi.json",
         docs_url=None,
         redoc_url=None,
@@ -48,22 +48,22 @@ def make_app(daemon: Daemon) -> FastAPI:
         generate_unique_id_function=_operation,
     )
     app.state.daemon = daemon
-    said: dict[int | str, dict[str, Any]] = {
-        status: {"model": Failure, "description": words} for status, words in _SAID.items()
+    errors: dict[int | str, dict[str, Any]] = {
+        status: {"model": Failure, "description": meaning} for status, meaning in _ERROR_STATUSES.items()
     }
     # `Guard` checks the token. This only adds it to the description of the API.
     token = Security(HTTPBearer(auto_error=False, description="The line in smeg-api's token file."))
-    always = [token, Depends(known_parameters)]
+    dependencies = [token, Depends(known_parameters)]
     for module in (reading, changing, admins, exits, configuration, events, pictures, rules, shares):
-        app.include_router(module.router, prefix="/api/v2", responses=said, dependencies=always)
+        app.include_router(module.router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         predecessor_paths.router,
         prefix="/api/v1",
-        responses={status: said[status] for status in (401, 403, 408, 413, 415, 422, 429)},
-        dependencies=always,
+        responses={status: errors[status] for status in (401, 403, 408, 413, 415, 422, 429)},
+        dependencies=dependencies,
         tags=["predecessor"],
     )
-    install_refusals(app)
+    install_error_handlers(app)
     app.mount("/", StaticFiles(directory=PAGE, html=True))
     return app
 

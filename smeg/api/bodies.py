@@ -36,18 +36,18 @@ MAX_REASON = 200
 MAX_VERSION = 2**31 - 1
 
 
-class Asking(BaseModel):
+class Body(BaseModel):
     model_config = ConfigDict(extra="forbid", strict=True)
 
 
-class NewMesh(Asking):
+class NewMesh(Body):
     name: Label = Field(examples=["paris"])
     ipv4: MeshRange | None = Field(
         None, description="All members get IPv4 addresses in this network.", examples=["10.20.0.0/16"]
     )
 
 
-class Joining(Asking):
+class Joining(Body):
     token: Invitation = Field(
         description="A token, also with other text around it; or a short code.", examples=["smeg1.AAAA"]
     )
@@ -59,13 +59,13 @@ Prefixes = Annotated[list[Prefix], Field(max_length=MAX_PREFIXES, examples=[["20
 Tags = Annotated[list[Label], Field(max_length=MOST_TAGS, examples=[["server"]])]
 
 
-class Rights(Asking):
+class Rights(Body):
     """The rights of a node that joins."""
 
     role: Annotated[Literal["peer", "client"], choice("peer", "client")] = Field("peer", examples=["peer"])
     prefixes: Prefixes = Field([], description="Prefixes that the new node may advertise.")
-    exit: Truth = Field(False, description="Whether it may be an exit.", examples=[False])
-    tags: Tags = Field([], description="Its tags, which rules can name.")
+    exit: Truth = Field(False, description="Whether the new node may be an exit.", examples=[False])
+    tags: Tags = Field([], description="The tags of the new node, which rules can name.")
 
 
 class Inviting(Rights):
@@ -77,7 +77,7 @@ class Inviting(Rights):
     )
 
 
-class Revoking(Asking):
+class Revoking(Body):
     node: Name = Field(description="A member.", examples=["tokyo"])
     prefixes: Prefixes = Field([], description="Prefixes to allow, or to take back.")
     exit: Truth = Field(False, description="Whether to allow being an exit, or to take that back.", examples=[True])
@@ -90,16 +90,16 @@ class Granting(Revoking):
     )
 
 
-class NewAdmin(Asking):
+class NewAdmin(Body):
     node: Name = Field(description="A member.", examples=["tokyo"])
 
 
-class UsingExit(Asking):
+class UsingExit(Body):
     node: Name | None = Field(None, description="Without it, all exits share the traffic.", examples=["tokyo"])
     or_direct: Truth = Field(False, description="Let traffic leave directly while there is no exit.", examples=[False])
 
 
-class RulesText(Asking):
+class RulesText(Body):
     text: str = Field(max_length=MAX_TEXT_OF_RULES, description="YAML.", examples=["allow: [{from: all, to: all}]"])
 
 
@@ -116,7 +116,7 @@ class NewRules(RulesText):
     )
 
 
-class Sharing(Asking):
+class Sharing(Body):
     network: Network = Field(description="A network that this host reaches.", examples=["192.168.1.0/24"])
     also_as: Network | None = Field(
         None,
@@ -126,7 +126,7 @@ class Sharing(Asking):
     )
     site: Label | None = Field(
         None,
-        description="A name for the place of the network; by default the name of this node. Nodes that share the same "
+        description="A name for the site of the network; by default the name of this node. Nodes that share the same "
         "network at the same site replace each other.",
         examples=["office"],
     )
@@ -137,34 +137,34 @@ class Sharing(Asking):
     )
 
 
-class Rotating(Asking):
+class Rotating(Body):
     overlap: Annotated[int, Field(ge=0, le=MAX_OVERLAP), DURATION] = Field(
         86400, description="How long the old address works, too: seconds, or a duration like `24h`.", examples=[86400]
     )
     end_old: Truth = Field(False, description="Keep the present key, and end the one before it.", examples=[False])
 
 
-class Evicting(Asking):
+class Evicting(Body):
     node: Name = Field(description="A member, or a device by its name or address.", examples=["tokyo"])
     reason: str = Field("", max_length=MAX_REASON, description="Kept in the signed eviction.", examples=["lost"])
     with_guests: Truth = Field(
         False,
-        description="Also all that it had let in, all that these had let in, and so on.",
+        description="Also evict the members that it admitted, those that they admitted, and so on.",
         examples=[False],
     )
 
 
-class Alias(Asking):
+class Alias(Body):
     alias: AliasText = Field(description="A second name of the node; empty removes it.", examples=["web"])
 
 
-class Description(Asking):
+class Description(Body):
     description: str = Field(
         max_length=MAX_DESCRIPTION, description="One line; empty removes it.", examples=["the shop's front end"]
     )
 
 
-class ServiceHere(Asking):
+class ServiceHere(Body):
     port: Annotated[int, Field(ge=1, le=65535), WHOLE] = Field(examples=[443])
     protocol: Annotated[Literal["tcp", "udp"], choice("tcp", "udp")] = Field("tcp", examples=["tcp"])
     text: list[Annotated[str, Field(max_length=MAX_TEXT)]] = Field(
@@ -172,7 +172,7 @@ class ServiceHere(Asking):
     )
 
 
-class NewDevice(Asking):
+class NewDevice(Body):
     name: Label = Field(examples=["phone"])
     expires: Annotated[int, Field(ge=1, le=MOST), DURATION] | None = Field(
         None, description="seconds, or a duration like `30d`; a year without it", examples=[2592000]
@@ -180,10 +180,10 @@ class NewDevice(Asking):
     dns: list[Address] = Field([], max_length=8, description="DNS servers for the device.", examples=[["9.9.9.9"]])
 
 
-class Pinging(Asking):
+class Pinging(Body):
     node: Name = Field(description="A member or an address.", examples=["tokyo"])
     count: Annotated[int, Field(ge=1, le=10), WHOLE] = Field(3, examples=[1])
 
 
-class ConfigurationText(Asking):
+class ConfigurationText(Body):
     text: str = Field(max_length=32 * 1024, description="A YAML file.", examples=["name: paris-1\n"])

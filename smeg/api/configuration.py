@@ -8,7 +8,7 @@ from smeg.api import bodies
 from smeg.api import models as m
 from smeg.api.answers import json
 from smeg.api.daemon import Asked
-from smeg.cli.configuring import checked, usual
+from smeg.cli.configuring import checked, default_config
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
 
@@ -18,10 +18,10 @@ router = APIRouter()
 @router.get("/configuration", response_model=m.Configuration)
 def configuration() -> Response:
     """A configuration file of smeg-node with every key explained, all of it commented out."""
-    return json({"configuration": commented(usual())})
+    return json({"configuration": commented(default_config())})
 
 
 @router.post("/configuration/check", response_model=m.Checked)
-def check_configuration(daemon: Asked, asked: bodies.ConfigurationText) -> Response:
-    """What a configuration file sets; every mistake of it; or what became of each key of the predecessor's."""
-    return json(checked(asked.text, "text", known_meshes(daemon.socket)))
+def check_configuration(daemon: Asked, body: bodies.ConfigurationText) -> Response:
+    """The settings in a configuration file, or all its mistakes. A file of the predecessor is translated."""
+    return json(checked(body.text, "text", known_meshes(daemon.socket)))

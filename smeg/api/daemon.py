@@ -15,9 +15,6 @@ from fastapi import Depends, Request
 from smeg.edges.serving.control import call
 from smeg.errors import Problem
 
-JOIN_SECONDS = 60.0
-"""seconds. The daemon gives up earlier, and reports the reason."""
-
 _STATUS: Mapping[str, int] = {
     "bad-argument": 400,
     "bad-configuration": 400,

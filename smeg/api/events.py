@@ -18,21 +18,22 @@ from starlette.exceptions import HTTPException
 
 from smeg.answers.journal import MAX_EVENTS
 from smeg.api import models as m
-from smeg.api.answers import error_fields, json
+from smeg.api.answers import json
 from smeg.api.daemon import Asked, Daemon
 from smeg.api.reading import OneMesh
+from smeg.cli.program import problem_fields
 from smeg.errors import SmegError
 
 router = APIRouter()
 
 MAX_STREAMS = 16
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 """seconds."""
-STILL_THERE = 10.0
+KEEPALIVE_INTERVAL = 10.0
 """seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
 _PERMITS = anyio.CapacityLimiter(MAX_STREAMS)
 
-Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="How many that have happened come first.")]
+Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
 
 
 @router.get("/events", response_model=m.Events)
@@ -40,12 +41,12 @@ def events(
     daemon: Asked,
     mesh: OneMesh = None,
     last: Last = 100,
-    run: Annotated[str | None, Query(max_length=64, description="What an earlier answer said.")] = None,
+    run: Annotated[str | None, Query(max_length=64, description="`run` of an earlier answer.")] = None,
     since: Annotated[int | None, Query(ge=0, le=2**53, description="`next` of an earlier answer.")] = None,
 ) -> Response:
-    """The last events, or what came since an earlier answer."""
-    place = {"run": run, "since": since} if run is not None and since is not None else {"last": last}
-    return json(daemon.ask("events", {"mesh": mesh, **place}))
+    """The last events, or those since an earlier answer."""
+    cursor = {"run": run, "since": since} if run is not None and since is not None else {"last": last}
+    return json(daemon.ask("events", {"mesh": mesh, **cursor}))
 
 
 @router.get(
@@ -58,13 +59,13 @@ async def stream(
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
 ) -> Response:
-    """Events as they happen. `away` and `there` say that the daemon does not run, and runs again."""
+    """Events as they happen. `daemon_gone` and `there` say that the daemon does not run, and runs again."""
     try:
         _PERMITS.acquire_on_behalf_of_nowait(permit := object())
     except anyio.WouldBlock:
         raise HTTPException(429, f"{MAX_STREAMS} streams are open") from None
     try:
-        first: dict[str, Any] = {"mesh": mesh, **(_place(last_event_id) or {"last": last})}
+        first: dict[str, Any] = {"mesh": mesh, **(_cursor_of(last_event_id) or {"last": last})}
         # An error in the request gets an HTTP status, and is not reported in the stream.
         answer = await anyio.to_thread.run_sync(daemon.ask, "events", first)
     except BaseException:
@@ -72,45 +73,49 @@ async def stream(
         raise
     # nginx would otherwise collect events before it passes them on.
     headers = {"X-Accel-Buffering": "no"}
-    return StreamingResponse(_told(daemon, mesh, answer, permit), media_type="text/event-stream", headers=headers)
+    return StreamingResponse(
+        _event_stream(daemon, mesh, answer, permit), media_type="text/event-stream", headers=headers
+    )
 
 
-async def _told(daemon: Daemon, mesh: str | None, answer: Mapping[str, Any], permit: object) -> AsyncIterator[bytes]:
+async def _event_stream(
+    daemon: Daemon, mesh: str | None, answer: Mapping[str, Any], permit: object
+) -> AsyncIterator[bytes]:
     try:
-        quiet, away = 0.0, False
+        quiet, daemon_gone = 0.0, False
         yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
         while True:
             for event in answer.get("events") or []:
                 yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
                 quiet = 0.0
-            place = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
-            await anyio.sleep(LOOK_EVERY)
-            quiet += LOOK_EVERY
-            if quiet >= STILL_THERE:
+            cursor = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
+            await anyio.sleep(POLL_INTERVAL)
+            quiet += POLL_INTERVAL
+            if quiet >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
                 quiet = 0.0
             try:
-                answer = await anyio.to_thread.run_sync(daemon.ask, "events", place)
+                answer = await anyio.to_thread.run_sync(daemon.ask, "events", cursor)
             except SmegError as error:
-                answer = {"run": place["run"], "next": place["since"]}
-                if not away:
-                    yield _message("away", error_fields(error.problem))
-                away = True
+                answer = {"run": cursor["run"], "next": cursor["since"]}
+                if not daemon_gone:
+                    yield _message("away", problem_fields(error.problem))
+                daemon_gone = True
                 continue
-            if away:
+            if daemon_gone:
                 yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
-                away = False
+                daemon_gone = False
     finally:
         _PERMITS.release_on_behalf_of(permit)
 
 
-def _place(text: str | None) -> dict[str, Any] | None:
+def _cursor_of(text: str | None) -> dict[str, Any] | None:
     run, _, number = (text or "").rpartition(":")
     return {"run": run, "since": int(number) + 1} if run and number.isascii() and number.isdigit() else None
 
 
-def _message(kind: str, content: Mapping[str, Any], place: str = "") -> bytes:
+def _message(kind: str, content: Mapping[str, Any], event_id: str = "") -> bytes:
     """A server-sent event. JSON has no line breaks, so `content` cannot forge further fields of the stream."""
     name = kind if kind.isascii() and kind.replace("-", "").isalnum() else "event"
-    head = f"id: {place}\n" if place and place.isprintable() else ""
+    head = f"id: {event_id}\n" if event_id and event_id.isprintable() else ""
     return f"{head}event: {name}\ndata: ".encode() + orjson.dumps(content) + b"\n\n"

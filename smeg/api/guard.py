@@ -17,30 +17,30 @@ from dataclasses import dataclass
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.api.answers import refusal
+from smeg.api.answers import error_response
 from smeg.api.rates import Bucket
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
 
 MAX_BODY = 512 * 1024
 """The most bytes of a body. A request to the daemon has room for them."""
-BODY_SECONDS = 10.0
+BODY_TIMEOUT = 10.0
 """seconds to wait for the whole body."""
-REQUESTS, BURST = 50.0, 200
+RATE, BURST = 50.0, 200
 """Requests with the token per second, and the most at once."""
-WRONG, WRONG_BURST = 5.0, 20
+REJECTED_RATE, REJECTED_BURST = 5.0, 20
 """Rejected requests per second, and the most at once."""
 GUARDED = "/api/"
 """Paths that begin with this need the token, except those in `OPEN`."""
 OPEN = frozenset({"/api/openapi.json"})
 
 _PORT = re.compile(r":[0-9]{1,5}$")
-_PAGE = (
+_PAGE_CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
-_NOTHING = "default-src 'none'; frame-ancestors 'none'"
-_ALWAYS = {
+_API_CSP = "default-src 'none'; frame-ancestors 'none'"
+_SECURITY_HEADERS = {
     "x-content-type-options": "nosniff",
     "x-frame-options": "DENY",
     "referrer-policy": "no-referrer",
@@ -51,7 +51,7 @@ _ALWAYS = {
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class AccessPolicy:
     hosts: frozenset[str]
     """The permitted values of `Host`, in lower case, with the port if it has one."""
     token: Secret
@@ -67,26 +67,26 @@ class Refused:
     headers: Mapping[str, str]
 
 
-def judge(rules: Rules, method: str, path: str, headers: Headers) -> Refused | None:
+def check_request(policy: AccessPolicy, method: str, path: str, headers: Headers) -> Refused | None:
     """The reason to reject a request, whatever its operation. None if it is allowed."""
-    asked = [host.lower() for host in headers.getlist("host")]
-    if len(asked) != 1 or (asked[0] not in rules.hosts and _PORT.sub("", asked[0]) not in rules.names):
-        hint = "ask for localhost, or start smeg-api with --host-name NAME"
-        return _refused(403, "host-not-allowed", "this service is not known by the host that was asked for", hint)
-    origins = {f"{scheme}://{host}" for host in {*rules.hosts, *asked} for scheme in ("http", "https")}
+    hosts = [host.lower() for host in headers.getlist("host")]
+    if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
+        hint = "use localhost, or start smeg-api with --host-name NAME"
+        return _refused(403, "host-not-allowed", "the request names a host that is not this service", hint)
+    origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
     guarded = path.startswith(GUARDED)
-    elsewhere = any(origin.lower() not in origins for origin in headers.getlist("origin"))
-    if guarded and (elsewhere or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
+    foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
+    if guarded and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
-        return _refused(403, "foreign-origin", "another site's page may not ask this service", hint)
-    if guarded and path not in OPEN and not _has_token(rules.token, headers):
+        return _refused(403, "foreign-origin", "pages of other sites may not use this service", hint)
+    if guarded and path not in OPEN and not _has_token(policy.token, headers):
         hint = "send `Authorization: Bearer TOKEN`, the token in the file that smeg-api named when it started"
         challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
         return _refused(401, "no-token", "this needs the token of this service", hint, challenge)
     return None
 
 
-def judge_body(method: str, headers: Headers, size: int) -> Refused | None:
+def check_body(method: str, headers: Headers, size: int) -> Refused | None:
     """The reason to reject a body of `size` bytes, because of its size or its type. None if it is allowed."""
     if size > MAX_BODY:
         return _refused(413, "request-too-big", f"a body has at most {MAX_BODY} bytes")
@@ -110,13 +110,13 @@ class Guard:
     """Wraps an application. `now` returns monotonic seconds."""
 
     def __init__(
-        self, app: ASGIApp, rules: Rules, now: Callable[[], float], requests: float = REQUESTS, burst: int = BURST
+        self, app: ASGIApp, policy: AccessPolicy, now: Callable[[], float], requests: float = RATE, burst: int = BURST
     ) -> None:
         self._app = app
-        self._rules = rules
+        self._policy = policy
         self._now = now
-        self._served = Bucket(requests, burst)
-        self._wrong = Bucket(WRONG, WRONG_BURST)
+        self._accepted = Bucket(requests, burst)
+        self._rejected = Bucket(REJECTED_RATE, REJECTED_BURST)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -125,28 +125,29 @@ class Guard:
             return
         method, path, headers = str(scope["method"]), str(scope["path"]), Headers(scope=scope)
         send = _hardened(send, path)
-        refused = judge(self._rules, method, path, headers) or judge_body(method, headers, _declared(headers))
-        bucket = self._served if refused is None else self._wrong
+        declared = _content_length(headers)
+        refused = check_request(self._policy, method, path, headers) or check_body(method, headers, declared)
+        bucket = self._accepted if refused is None else self._rejected
         wait = bucket.take(self._now())
         if wait > 0:
-            late = {"retry-after": str(max(1, round(wait)))}
-            refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", late)
+            retry_after = {"retry-after": str(max(1, round(wait)))}
+            refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
         body = b""
         if refused is None:
             try:
-                body = await asyncio.wait_for(_read(receive), BODY_SECONDS)
-                refused = judge_body(method, headers, len(body))
+                body = await asyncio.wait_for(_read(receive), BODY_TIMEOUT)
+                refused = check_body(method, headers, len(body))
             except TimeoutError:
-                refused = _refused(408, "too-slow", f"the body did not come within {BODY_SECONDS:g} s")
+                refused = _refused(408, "too-slow", f"the body did not come within {BODY_TIMEOUT:g} s")
         if refused is not None:
-            answer = refusal(refused.status, refused.problem)
+            answer = error_response(refused.status, refused.problem)
             answer.headers.update(refused.headers)
             await answer(scope, receive, send)
             return
         await self._app(scope, _replayed(body, receive), send)
 
 
-def _declared(headers: Headers) -> int:
+def _content_length(headers: Headers) -> int:
     length = headers.get("content-length", "0")
     return int(length) if length.isascii() and length.isdigit() and len(length) < 16 else MAX_BODY + 1
 
@@ -163,13 +164,13 @@ async def _read(receive: Receive) -> bytes:
 
 
 def _replayed(body: bytes, receive: Receive) -> Receive:
-    given = False
+    replayed = False
 
     async def again() -> Message:
-        nonlocal given
-        if given:
+        nonlocal replayed
+        if replayed:
             return await receive()
-        given = True
+        replayed = True
         return {"type": "http.request", "body": body, "more_body": False}
 
     return again
@@ -177,8 +178,8 @@ def _replayed(body: bytes, receive: Receive) -> Receive:
 
 def _hardened(send: Send, path: str) -> Send:
     """Adds headers to the response that forbid browsers to cache it, and to use it in other sites."""
-    policy = _NOTHING if path.startswith(GUARDED) else _PAGE
-    added = {**_ALWAYS, "content-security-policy": policy, "cache-control": "no-store"}
+    policy = _API_CSP if path.startswith(GUARDED) else _PAGE_CSP
+    added = {**_SECURITY_HEADERS, "content-security-policy": policy, "cache-control": "no-store"}
 
     async def hardened(message: Message) -> None:
         if message["type"] == "http.response.start":

@@ -14,7 +14,7 @@ import click
 from smeg import __version__
 from smeg.cli.asking import default_socket
 from smeg.cli.parameters import Whole, seconds
-from smeg.cli.program import report
+from smeg.cli.program import report, report_error
 from smeg.config.values import inside
 from smeg.edges.system.program import Program
 from smeg.errors import LocalError, SmegError
@@ -23,7 +23,7 @@ from smeg.folders import usual_folders
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
 
-    from smeg.api.guard import Rules
+    from smeg.api.guard import AccessPolicy
 
 PORT = 51880
 
@@ -50,7 +50,7 @@ def main(
     """
     try:
         # Slow to import, and only installed with the optional dependencies for the API.
-        from smeg.api.guard import Rules
+        from smeg.api.guard import AccessPolicy
         from smeg.api.serving import listen, serve
         from smeg.api.token_file import read_or_make_token, usual_token_file
     except ModuleNotFoundError as error:
@@ -58,20 +58,18 @@ def main(
         report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
         sys.exit(1)
     try:
-        where = _address(address)
+        host = _address(address)
         file = token_file or usual_token_file(usual_folders(os.geteuid() == 0, os.environ)[0])
         token = read_or_make_token(file)
-        with listen(where, port) as listening:
+        with listen(host, port) as listening:
             bound = int(listening.getsockname()[1])
-            rules = Rules(known_hosts(where, bound, names), token, local_names(where))
-            app = _app(socket or default_socket(), timeout, rules)
-            shown = f"[{where}]" if ":" in where else where
+            policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
+            app = _app(socket or default_socket(), timeout, policy)
+            shown = f"[{host}]" if ":" in host else host
             report("serving", f"http://{shown}:{bound}/ with the token in {file}")
             serve(app, listening)
     except SmegError as error:
-        report("error", error.problem.message)
-        if error.problem.hint:
-            report("hint", error.problem.hint)
+        report_error(error.problem)
         sys.exit(1)
 
 
@@ -98,12 +96,12 @@ def _address(text: str) -> str:
         raise LocalError("bad-address", message, hint) from None
 
 
-def _app(socket: Path, timeout: float, rules: Rules) -> ASGIApp:
+def _app(socket: Path, timeout: float, policy: AccessPolicy) -> ASGIApp:
     from smeg.api.app import make_app
     from smeg.api.daemon import Daemon
     from smeg.api.guard import Guard
 
-    return Guard(make_app(Daemon(socket, timeout)), rules, time.monotonic)
+    return Guard(make_app(Daemon(socket, timeout)), policy, time.monotonic)
 
 
 if __name__ == "__main__":

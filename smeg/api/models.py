@@ -1,4 +1,4 @@
-"""The types of responses. They describe the API.
+"""The types of responses, for the description of the API. Some files of operations have further ones.
 
 Responses are the daemon's own and are not made from these types. The tests check that they agree.
 """
@@ -44,12 +44,12 @@ class Mesh(MeshName):
     interface: str = Field(examples=["smeg-paris"])
     backend: str = Field(examples=["kernel"])
     address: str = Field(examples=["fd62:9d3f:20f1:4d0:8e21:5f0a:77c1:3b9e"])
-    role: str = Field("", description="Of this node: peer or client.", examples=["peer"])
-    role_reason: str = Field("", description="Why, if that is known.")
-    via: list[NodeName] = Field(description="Of a client: who carries it.")
+    role: str = Field("", description="This node's role: peer or client.", examples=["peer"])
+    role_reason: str = Field("", description="The reason for the role, if it is known.")
+    via: list[NodeName] = Field(description="If this node is a client: its relay, then the peers with a direct tunnel.")
     members: int
     alive: int
-    leader: str | None = Field(description="Its id.")
+    leader: str | None = Field(description="The id of the leader.")
     leader_name: str = ""
     epoch: int
     state: str = Field(examples=["active"])
@@ -90,7 +90,7 @@ class Member(Card):
     ipv4: str | None = Field(None, description="Its IPv4 address, if the mesh has IPv4.")
     tags: list[str] = Field([], description="Rules name members by these.", examples=[["server"]])
     role: Literal["peer", "client"]
-    role_reason: str = Field("", description="Why, if that is known.")
+    role_reason: str = Field("", description="The reason for the role, if it is known.")
     state: State
     leader: bool
     self: bool
@@ -100,22 +100,22 @@ class Member(Card):
     endpoints: list[str]
     found_at: str | None = Field(None, description="Where its short code was answered, if this node joined by one.")
     protocol: int = Field(description="The version of the gossip protocol that its program speaks.")
-    admitted_by: NodeName | None = Field(None, description="Who let it in; null where an admin's key did.")
+    admitted_by: NodeName | None = Field(None, description="The member that admitted it; null if an admin did.")
     expires: int = Field(0, description="Seconds since 1970 when its certificate ends, if no admin renews it.")
-    former_address: str | None = Field(None, description="Where it is reached, too, after it has replaced its key.")
-    former_until: int | None = Field(None, description="Until when, in seconds since 1970.")
+    former_address: str | None = Field(None, description="Its previous address, while that still works.")
+    former_until: int | None = Field(None, description="When that address ends, in seconds since 1970.")
     handshake_age: float | None = Field(description="seconds")
     received: int = Field(description="bytes")
     sent: int = Field(description="bytes")
     path: Literal["self", "direct", "relay", "tcp", "none"] = Field("none", description="How packets get to it.")
-    relay: str | None = Field(None, description="The name of who relays.")
+    relay: str | None = Field(None, description="The name of the relay.")
     reason: str | None = Field(None, description="Why the path is not direct.")
-    path_age: int | None = Field(None, description="seconds since the path became this one, if it was another")
+    path_age: int | None = Field(None, description="seconds since the path changed, if it has")
     silent: float | None = Field(None, description="seconds for which it has not been reached")
     tried: list[str] | None = Field(None, description="Endpoints that did not answer.")
-    round_trip_ms: float | None = Field(None, description="Only while packets are exchanged with it, as what follows.")
+    round_trip_ms: float | None = Field(None, description="This and the next two exist only while there is traffic.")
     loss: float | None = Field(None, description="The share of packets that is lost.")
-    packet_size: int | None = Field(None, description="bytes that a packet may have")
+    packet_size: int | None = Field(None, description="The largest packet, in bytes.")
     preshared_key: Literal["used", "agreed", "none"] | None = Field(
         None, description="Whether the tunnel with it has one. `agreed`: from the next handshake on."
     )
@@ -127,7 +127,7 @@ class Device(BaseModel):
     name: str
     address: str
     state: State | Literal["never-connected", "unknown"] = Field(
-        description="That of its peer if that is not alive. `unknown`: only its peer knows whether it has connected."
+        description="If its peer is not alive, the peer's state. `unknown`: only the peer knows whether it connected."
     )
     via: str
     wireguard: str
@@ -142,7 +142,7 @@ class MadeDevice(BaseModel):
     address: str
     expires: int
     configuration: str = Field(description="For WireGuard on the device; holds its private key.")
-    qr: str | None = Field(None, description="The same as a picture, SVG; only if asked for.")
+    qr: str | None = Field(None, description="The same as a QR code in SVG; only on request.")
 
 
 class DeletedDevice(BaseModel):
@@ -156,70 +156,8 @@ class Members(BaseModel):
 
 
 class Invite(BaseModel):
-    token: str = Field(description="A secret: who has it can join.")
-    qr: str | None = Field(None, description="The token as a picture, SVG; only if asked for.")
-
-
-class ShortCode(BaseModel):
-    code: str = Field(description="A secret, which works once.", examples=["7-amber-fox@203.0.113.7"])
-    seconds: int = Field(description="How long it works.")
-    command: str = Field(description="What to type on the new machine.")
-    note: str = Field(description="What a machine in another network needs; may be empty.")
-
-
-class ListedToken(BaseModel):
-    id: str
-    state: Literal["valid", "expired", "cancelled", "used up"]
-    made: int = Field(description="seconds since 1970")
-    expires: int = Field(description="seconds since 1970")
-    uses: int
-    used_by: list[str] = Field(description="Names of members.")
-    role: Literal["peer", "client"]
-    prefixes: list[str]
-    exit: bool
-
-
-class Tokens(BaseModel):
-    tokens: list[ListedToken]
-
-
-class CancelledToken(BaseModel):
-    id: str
-    used_by: list[str] = Field(description="Names of the members that joined with it, and stay.")
-
-
-class Admin(NodeName):
-    key: str
-    since: int = Field(description="seconds since 1970")
-    expires: int = Field(description="seconds since 1970")
-    self: bool
-
-
-class Admins(BaseModel):
-    mesh: str = Field(description="Its id.")
-    admins: list[Admin]
-    root: bool = Field(description="Whether the root key is on this node.")
-
-
-class MadeAdmin(BaseModel):
-    admin: str = Field(description="Its name.")
-    node: str
-
-
-class RemovedAdmin(BaseModel):
-    removed: str = Field(description="Its name; empty if it is no member.")
-    key: str
-
-
-class ForgottenRoot(BaseModel):
-    mesh: str
-
-
-class RightsOfNode(NodeName):
-    role: Literal["peer", "client"]
-    prefixes: list[str] = Field(description="`::/0` stands for any prefix.")
-    exit: bool
-    tags: list[str] | None = Field(None, description="All its tags; only if the request has some.")
+    token: str = Field(description="A secret: anyone who has it can join.")
+    qr: str | None = Field(None, description="The token as a QR code in SVG; only on request.")
 
 
 class Exit(NodeName):
@@ -328,22 +266,6 @@ class Allowed(BaseModel):
     services: str = Field(description="Everything that the first reaches at the second.")
 
 
-class Rotated(BaseModel):
-    mesh: str
-    address: str = Field(description="The new address, which works when `signer` has signed for it.")
-    former: str
-    overlap: int = Field(0, description="seconds for which the former address works, too")
-    signer: str = Field(description="The name of the admin that signs the new key.")
-    only_new: list[str] = Field([], description="Members whose release cannot reach the former address.")
-
-
-class Applied(BaseModel):
-    applied: list[NodeName] = Field(description="Members without a tunnel to the evicted node.")
-    waiting: list[NodeName]
-    unreached: list[NodeName]
-    unknown: list[NodeName] = Field(description="Members whose release cannot tell.")
-
-
 class Guest(NodeName):
     stays: bool = Field(description="Whether it is still a member.")
 
@@ -351,19 +273,19 @@ class Guest(NodeName):
 class Evicted(BaseModel):
     evicted: str
     node: str | None = Field(None, description="Its id; left out for a device.")
-    guests: list[Guest] = Field([], description="Whom it had let in; left out for a device.")
-    tunnels: list[str] = Field([], description="The WireGuard keys of all that are out.")
+    guests: list[Guest] = Field([], description="The members that it had admitted; left out for a device.")
+    tunnels: list[str] = Field([], description="The WireGuard keys of all evicted nodes.")
 
 
 class Answer(BaseModel):
-    """What the daemon says; docs/command-line.md describes it under the command of this name."""
+    """An answer of the daemon with further fields. docs/command-line.md describes it under its command."""
 
     model_config = ConfigDict(extra="allow")
 
 
 class Reloaded(Answer):
     changed: list[str]
-    restart: list[str] = Field(description="Keys that count when smeg-node is started again.")
+    restart: list[str] = Field(description="Keys that take effect when smeg-node is restarted.")
 
 
 class Status(Answer):
@@ -373,7 +295,7 @@ class Status(Answer):
     healthy: bool
     uptime: float = Field(description="seconds")
     problems: list[Problem]
-    notes: list[Problem] = Field(default=[], description="What to know although nothing is wrong.")
+    notes: list[Problem] = Field(default=[], description="Remarks that do not make it unhealthy.")
     meshes: list[Mesh]
 
 
@@ -394,24 +316,6 @@ class Plan(Answer):
     public_key: str
     peers: list[Answer]
     changes: list[Answer]
-
-
-class HistoryEntry(BaseModel):
-    at: int = Field(description="Seconds since 1970, by the clock of who signed it; 0 if it does not say.")
-    what: str = Field(examples=["admitted"])
-    name: str = Field(description="Of whom it is about; empty for a token.")
-    id: str
-    by: str = Field(description="Who signed it.")
-    signer: str
-    detail: str
-
-
-class History(Answer):
-    mesh: str = Field(description="Its id.")
-    entries: list[HistoryEntry]
-    missing: int = Field(description="How many entries are not here that an admin has listed.")
-    listed: int = Field(description="When an admin last signed a list of them; 0 if none has.")
-    documents: list[str] = Field([], description="The signed documents in base64; only if asked for.")
 
 
 class Convergence(Answer):
@@ -465,7 +369,7 @@ class Graph(BaseModel):
 
 
 class Found(BaseModel):
-    found: object = Field(description="Whatever the expression finds.")
+    found: object = Field(description="The result of the expression.")
 
 
 class Configuration(BaseModel):

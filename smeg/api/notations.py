@@ -25,7 +25,7 @@ _BLANK = "[ \\t\\r\\n]*"
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class FromText:
     """Marks a type whose values may also be given as text."""
 
     read: Callable[[str], object]
@@ -33,24 +33,24 @@ class Written:
     """The pattern of the text, if the type itself is not text. Blanks around it are ignored."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        def meant(value: object) -> object:
+        def convert(value: object) -> object:
             if isinstance(value, float) and value.is_integer():
                 # JSON does not distinguish 443.0 from 443.
                 return int(value)
             return self.read(value) if isinstance(value, str) else value
 
-        return core_schema.no_info_before_validator_function(meant, handler(source))
+        return core_schema.no_info_before_validator_function(convert, handler(source))
 
     def __get_pydantic_json_schema__(self, schema: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        usual = handler(schema)
+        plain = handler(schema)
         text = {"type": "string", "pattern": f"^{_BLANK}(?:{self.pattern}){_BLANK}$"}
-        return {"anyOf": [usual, text]} if self.pattern else usual
+        return {"anyOf": [plain, text]} if self.pattern else plain
 
 
-def choice(*words: str) -> Written:
+def choice(*words: str) -> FromText:
     """One of these words, in upper or lower case."""
     forms = "|".join(form(word) for word in words for form in (str.lower, str.upper, str.capitalize))
-    return Written(lambda text: word(text).lower(), forms)
+    return FromText(lambda text: word(text).lower(), forms)
 
 
 def _whole_seconds(text: str) -> int:
@@ -68,14 +68,14 @@ def _alias(text: str) -> str:
     return label(text) if text.strip() else ""
 
 
-WHOLE = Written(notation.whole, "[0-9]{1,9}")
-SECONDS = Written(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
-DURATION = Written(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
+WHOLE = FromText(notation.whole, "[0-9]{1,9}")
+SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
+DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
-Truth = Annotated[bool, Written(notation.truth, notation.TRUTH_PATTERN)]
-Label = Annotated[str, Written(label)]
+Truth = Annotated[bool, FromText(notation.truth, notation.TRUTH_PATTERN)]
+Label = Annotated[str, FromText(label)]
 """A name in any script, as a DNS label."""
-Alias = Annotated[str, Written(_alias)]
+Alias = Annotated[str, FromText(_alias)]
 """The same, or an empty string."""
 Prefix = Annotated[str, AfterValidator(lambda text: str(granted_prefix(notation.ordinary(text))))]
 Network = Annotated[str, AfterValidator(_network)]

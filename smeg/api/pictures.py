@@ -11,7 +11,7 @@ from smeg.api import models as m
 from smeg.api.answers import json
 from smeg.api.daemon import Asked
 from smeg.api.notations import Name
-from smeg.cli.graphs import PICTURES, draw, graph_asked, plain
+from smeg.cli.graphs import PICTURES, draw, fetch_graph, graph_fields
 
 router = APIRouter()
 
@@ -22,13 +22,13 @@ _TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg": "ima
 @router.get("/graph", response_model=m.Graph, responses={200: {"content": {kind: {} for kind in _TYPES.values()}}})
 def graph(
     daemon: Asked,
-    mesh: Annotated[list[Name], Query(default_factory=list, max_length=64, description="Only these.")],
+    mesh: Annotated[list[Name], Query(default_factory=list, max_length=64, description="Only these meshes.")],
     format: Annotated[Format, Query(description="SVG and PNG are drawn by Graphviz.")] = "json",
 ) -> Response:
-    """Meshes, members by role and liveness, bridges, ways, exits and services, as nodes and edges."""
-    found = graph_asked(daemon.ask, tuple(mesh))
+    """Meshes, members by role and liveness, bridges, routes, exits and services, as nodes and edges."""
+    found = fetch_graph(daemon.ask, tuple(mesh))
     if format == "json":
-        return json(plain(found))
+        return json(graph_fields(found))
     text = mermaid(found) if format == "mermaid" else dot(found)
     data = draw(text, format, len(found.nodes)) if format in PICTURES else text.encode()
     return Response(data, media_type=_TYPES[format])

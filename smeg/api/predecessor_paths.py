@@ -15,10 +15,12 @@ from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
 from smeg.api import bodies
-from smeg.api.answers import error_fields, json
-from smeg.api.daemon import JOIN_SECONDS, Asked, Daemon, status_of
+from smeg.api.answers import json
+from smeg.api.daemon import Asked, Daemon, status_of
 from smeg.api.notations import WHOLE, Alias, Label, Token
 from smeg.api.reading import Mesh
+from smeg.cli.inviting import JOIN_TIMEOUT
+from smeg.cli.program import problem_fields
 from smeg.errors import LocalError, SmegError
 
 Row = Mapping[str, Any]
@@ -47,7 +49,7 @@ class OldNode(BaseModel):
     wgHost: str
     wgEndpoint: str
     endpoint: str = Field(description="Always empty: nodes find each other's gossip by themselves.")
-    timestamp: int = Field(description="Of the last handshake, seconds since 1970; 0 if there was none.")
+    timestamp: int = Field(description="The last handshake, in seconds since 1970; 0 if there was none.")
     description: str
     publicKey: str
     routes: list[OldRoute]
@@ -67,17 +69,17 @@ class OldMade(BaseModel):
 
 class OldJoined(BaseModel):
     status: str = Field(examples=["success"])
-    notes: list[str] | None = Field(None, description="As above.")
+    notes: list[str] | None = Field(None, description="Settings in the request that were not used.")
 
 
 OldPort = Annotated[int, Field(ge=1024, lt=65535), WHOLE]
 
 
-class OldSettings(bodies.Asking):
+class OldSettings(bodies.Body):
     """The settings that the predecessor had for each mesh. Only `alias` and `description` are used. The others are in
     the configuration, for the whole node."""
 
-    port: OldPort | None = Field(None, description="Refused: the configuration's wireguardPort says it.")
+    port: OldPort | None = Field(None, description="Rejected: set wireguardPort in the configuration.")
     role: str | None = Field(None, description="Not used, nor are the next four fields.", examples=["peer"])
     publicEndpoint: str | None = None
     keepAliveWg: int | None = None
@@ -88,8 +90,8 @@ class OldSettings(bodies.Asking):
 
     def notes(self) -> dict[str, list[str]]:
         """Notes about settings that were not used. Empty if there are none."""
-        words = "was not used: set it in the configuration of smeg-node"
-        notes = [f"{name} {words}" for name in _OF_THE_NODE if getattr(self, name)]
+        advice = "was not used: set it in the configuration of smeg-node"
+        notes = [f"{name} {advice}" for name in _NODE_SETTINGS if getattr(self, name)]
         return {"notes": notes} if notes else {}
 
 
@@ -102,9 +104,9 @@ class OldJoining(OldSettings):
     meshid: str = Field(min_length=1, max_length=128, description="The mesh's id or name.")
 
 
-_OF_THE_NODE = "publicEndpoint", "advertiseRoutes", "advertiseDefaults"
-_WRONG: dict[int | str, dict[str, Any]] = {status: {"model": OldError} for status in (400, 404, 409, 502, 503, 504)}
-router = APIRouter(responses=_WRONG)
+_NODE_SETTINGS = "publicEndpoint", "advertiseRoutes", "advertiseDefaults"
+_ERRORS: dict[int | str, dict[str, Any]] = {status: {"model": OldError} for status in (400, 404, 409, 502, 503, 504)}
+router = APIRouter(responses=_ERRORS)
 
 
 @router.get("/meshes/", response_model=list[OldMesh], include_in_schema=False)
@@ -128,35 +130,35 @@ def mesh(daemon: Asked, mesh: Mesh) -> Response:
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
-def create(daemon: Asked, asked: OldCreating) -> Response:
+def create(daemon: Asked, body: OldCreating) -> Response:
     """Make a mesh."""
     try:
-        _refuse_port(asked.port)
-        name = asked.name or f"mesh-{secrets.token_hex(4)}"
-        made = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
-        _describe(daemon, made, asked)
-        return json({"meshid": made, **asked.notes()})
+        _refuse_port(body.port)
+        name = body.name or f"mesh-{secrets.token_hex(4)}"
+        mesh_id = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
+        _describe(daemon, mesh_id, body)
+        return json({"meshid": mesh_id, **body.notes()})
     except SmegError as error:
         return _failed(error)
 
 
 @router.post("/mesh/join", response_model=OldJoined, name="old_join")
-def join(daemon: Asked, asked: OldJoining) -> Response:
+def join(daemon: Asked, body: OldJoining) -> Response:
     """Join a mesh."""
     try:
-        _refuse_port(asked.port)
-        if not asked.bootstrap.startswith("smeg"):
+        _refuse_port(body.port)
+        if not body.bootstrap.startswith("smeg"):
             raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
-        joined = daemon.ask("join-mesh", {"token": asked.bootstrap}, JOIN_SECONDS)
-        _describe(daemon, str((joined.get("mesh") or {}).get("id", "")), asked)
-        return json({"status": "success", **asked.notes()})
+        joined = daemon.ask("join-mesh", {"token": body.bootstrap}, JOIN_TIMEOUT)
+        _describe(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
+        return json({"status": "success", **body.notes()})
     except SmegError as error:
         return _failed(error)
 
 
-def _describe(daemon: Daemon, mesh: str, asked: OldSettings) -> None:
+def _describe(daemon: Daemon, mesh: str, body: OldSettings) -> None:
     for name in ("alias", "description"):
-        if text := getattr(asked, name):
+        if text := getattr(body, name):
             daemon.ask(f"put-{name}", {"mesh": mesh, name: text})
 
 
@@ -168,25 +170,25 @@ def _refuse_port(port: int | None) -> None:
 
 
 def _failed(error: SmegError) -> Response:
-    said = error_fields(error.problem)
+    fields = problem_fields(error.problem)
     status = 400 if error.problem.code == "no-token" else status_of(error.problem)
-    return json({"error": f"{said['message']} ({said['hint']})" if said["hint"] else said["message"]}, status)
+    return json({"error": f"{fields['message']} ({fields['hint']})" if fields["hint"] else fields["message"]}, status)
 
 
 def _mesh(daemon: Daemon, name: str) -> dict[str, Any]:
     answer = daemon.ask("members", {"mesh": name})
-    about = answer.get("mesh") or {}
-    ways = daemon.ask("routes", {"mesh": about.get("id")}).get("routes") or []
+    reference = answer.get("mesh") or {}
+    routes = daemon.ask("routes", {"mesh": reference.get("id")}).get("routes") or []
     try:
-        peers = {row.get("public_key"): row for row in daemon.ask("plan", {"mesh": about.get("id")})["peers"]}
+        peers = {row.get("public_key"): row for row in daemon.ask("plan", {"mesh": reference.get("id")})["peers"]}
     except SmegError:
         # The interface is not set up yet.
         peers = {}
-    nodes = [_node(row, ways, peers.get(row.get("wireguard")) or {}) for row in answer.get("members") or []]
-    return {"meshid": str(about.get("id", "")), "nodes": {node["wgHost"]: node for node in nodes}}
+    nodes = [_node(row, routes, peers.get(row.get("wireguard")) or {}) for row in answer.get("members") or []]
+    return {"meshid": str(reference.get("id", "")), "nodes": {node["wgHost"]: node for node in nodes}}
 
 
-def _node(row: Row, ways: list[Row], peer: Row) -> dict[str, Any]:
+def _node(row: Row, routes: list[Row], peer: Row) -> dict[str, Any]:
     age = row.get("handshake_age")
     services = {
         str(service.get("name")): f"{service.get('protocol')}/{service.get('port')}"
@@ -201,9 +203,9 @@ def _node(row: Row, ways: list[Row], peer: Row) -> dict[str, Any]:
         "description": str(row.get("description") or ""),
         "publicKey": str(row.get("wireguard") or ""),
         "routes": [
-            {"prefix": way.get("prefix"), "path": way.get("path") or []}
-            for way in ways
-            if way.get("node") == row.get("node") and way.get("node")
+            {"prefix": route.get("prefix"), "path": route.get("path") or []}
+            for route in routes
+            if route.get("node") == row.get("node") and route.get("node")
         ],
         "services": services,
         "stats": {

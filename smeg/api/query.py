@@ -15,22 +15,22 @@ import orjson
 
 from smeg.errors import LocalError
 
-SECONDS = 5
+TIMEOUT = 5
 MEMORY = 1024 * 1024 * 1024
 """The limit of the process's address space in bytes."""
-MAX_FOUND = 16 * 1024 * 1024
+MAX_RESULT = 16 * 1024 * 1024
 """The most bytes of the result as JSON."""
 
 
-def found(expression: str, members: list[Any]) -> Any:
+def evaluate(expression: str, members: list[Any]) -> Any:
     """Evaluate an expression over the members. Raises `LocalError` (`bad-query`)."""
-    asked = orjson.dumps({"expression": expression, "members": members})
+    request = orjson.dumps({"expression": expression, "members": members})
     command = [sys.executable, "-m", "smeg.api.query"]
     try:
-        done = subprocess.run(command, input=asked, capture_output=True, timeout=SECONDS, check=False)
+        done = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT, check=False)
     except subprocess.TimeoutExpired:
-        raise LocalError("bad-query", f"the query took longer than {SECONDS} s", "ask for less") from None
-    if done.returncode != 0 or len(done.stdout) > MAX_FOUND:
+        raise LocalError("bad-query", f"the query took longer than {TIMEOUT} s", "ask for less") from None
+    if done.returncode != 0 or len(done.stdout) > MAX_RESULT:
         raise LocalError("bad-query", "the result of the query is too large", "ask for less")
     answer = orjson.loads(done.stdout)
     if "error" in answer:
@@ -42,10 +42,10 @@ def _main() -> None:
     from smeg.cli.queries import search
 
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
-    resource.setrlimit(resource.RLIMIT_CPU, (SECONDS, SECONDS))
-    asked = orjson.loads(sys.stdin.buffer.read())
+    resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT, TIMEOUT))
+    request = orjson.loads(sys.stdin.buffer.read())
     try:
-        answer = {"found": search(asked["expression"], asked["members"])}
+        answer = {"found": search(request["expression"], request["members"])}
     except LocalError as error:
         answer = {"error": error.problem.message, "hint": error.problem.hint}
     sys.stdout.buffer.write(orjson.dumps(answer, default=str))

@@ -6,17 +6,17 @@ from typing import Annotated, Any
 
 import anyio
 from fastapi import APIRouter, Path, Query, Response
-from pydantic import Field
+from pydantic import BaseModel, Field
 
 from smeg.api import models as m
 from smeg.api.answers import json
 from smeg.api.daemon import Asked
-from smeg.api.notations import SECONDS, Name, Truth
-from smeg.api.query import found
+from smeg.api.notations import SECONDS, Name
+from smeg.api.query import evaluate
 from smeg.cli.doctor import checkup
 from smeg.cli.parting import losses_of
 from smeg.cli.queries import MAX_EXPRESSION
-from smeg.cli.reaching import LOOK_EVERY, Settling
+from smeg.cli.reaching import CONVERGE_INTERVAL, ConvergenceCheck
 from smeg.device.wg_quick import wg_quick
 
 router = APIRouter()
@@ -29,9 +29,16 @@ MAX_WAIT = 60.0
 """seconds."""
 
 
+class Applied(BaseModel):
+    applied: list[m.NodeName] = Field(description="Members without a tunnel to the evicted node.")
+    waiting: list[m.NodeName]
+    unreached: list[m.NodeName]
+    unknown: list[m.NodeName] = Field(description="Members whose release cannot report this.")
+
+
 @router.get("/status", response_model=m.Status)
 def status(daemon: Asked, mesh: OneMesh = None) -> Response:
-    """How the daemon does. It is healthy when there are no problems."""
+    """The state of the daemon. It is healthy if there are no problems."""
     return json(daemon.ask("status", {"mesh": mesh}))
 
 
@@ -43,7 +50,7 @@ def list_meshes(daemon: Asked) -> Response:
 
 @router.get("/metrics", responses={200: {"content": {"text/plain": {"schema": {"type": "string"}}}}})
 def metrics(daemon: Asked) -> Response:
-    """What the daemon measures, in the text format of Prometheus."""
+    """The metrics of the daemon, in the text format of Prometheus."""
     return Response(str(daemon.ask("metrics").get("text", "")), media_type="text/plain")
 
 
@@ -51,9 +58,11 @@ def metrics(daemon: Asked) -> Response:
 def members(
     daemon: Asked,
     mesh: Mesh,
-    state: Annotated[list[m.State], Query(default_factory=list, max_length=4, description="Only in these.")],
+    state: Annotated[
+        list[m.State], Query(default_factory=list, max_length=4, description="Only members in these states.")
+    ],
 ) -> Response:
-    """The members of a mesh, and how they look from here."""
+    """The members of a mesh, and their states as this node sees them."""
     return json(daemon.ask("members", {"mesh": mesh, **({"state": list(state)} if state else {})}))
 
 
@@ -65,8 +74,8 @@ def query(
         str, Query(min_length=1, max_length=MAX_EXPRESSION, description="JMESPath.", examples=["[?leader].name"])
     ],
 ) -> Response:
-    """What a JMESPath expression finds in the members."""
-    return json({"found": found(expression, daemon.ask("members", {"mesh": mesh}).get("members") or [])})
+    """Evaluate a JMESPath expression over the members."""
+    return json({"found": evaluate(expression, daemon.ask("members", {"mesh": mesh}).get("members") or [])})
 
 
 @router.get("/meshes/{mesh}/plan", response_model=m.Plan)
@@ -78,27 +87,17 @@ def plan(
         Query(default_factory=list, max_length=64, description="Only what would change if these nodes died."),
     ],
 ) -> Response:
-    """How the interface of a mesh is set, and what would change: now, or if some nodes were gone."""
+    """The configuration of a mesh's interface, and what would change: now, or if some nodes were gone."""
     return json(daemon.ask("plan", {"mesh": mesh, **({"without": list(without)} if without else {})}))
 
 
-@router.get("/meshes/{mesh}/history", response_model=m.History)
-def history(
-    daemon: Asked,
-    mesh: Mesh,
-    documents: Annotated[Truth, Query(description="With the signed documents that prove it.")] = False,
-) -> Response:
-    """Who was admitted, changed, evicted or made admin, when, and who signed it."""
-    return json(daemon.ask("history", {"mesh": mesh, **({"documents": True} if documents else {})}))
-
-
-@router.get("/meshes/{mesh}/evictions", response_model=m.Applied)
+@router.get("/meshes/{mesh}/evictions", response_model=Applied)
 def evicted(
     daemon: Asked,
     mesh: Mesh,
-    wireguard: Annotated[str, Query(max_length=64, description="One of the `tunnels` that an eviction answered.")],
+    wireguard: Annotated[str, Query(max_length=64, description="One of the `tunnels` in the answer to an eviction.")],
 ) -> Response:
-    """Which members have removed their tunnel to an evicted node. Ask again until nobody is waited for."""
+    """The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty."""
     return json(daemon.ask("evicted", {"mesh": mesh, "wireguard": wireguard}))
 
 
@@ -106,9 +105,9 @@ def evicted(
 def losses(
     daemon: Asked,
     mesh: Mesh,
-    node: Annotated[Name | None, Query(description="Who would be evicted; by default, this node leaves.")] = None,
+    node: Annotated[Name | None, Query(description="The member to evict. Default: this node, if it leaves.")] = None,
 ) -> Response:
-    """What a mesh would lose if a member went: its last admin, or its root key. Look before you evict or leave."""
+    """Whether a mesh would lose its last admin or its root key with a member. Check this before you evict or leave."""
     return json({"losses": losses_of(daemon.ask, mesh, node)})
 
 
@@ -120,24 +119,24 @@ async def convergence(
         float, Field(ge=0, le=MAX_WAIT), SECONDS, Query(description="How long to wait until all agree: 5 or 5s.")
     ] = 0.0,
 ) -> Response:
-    """Whether the others have seen all that this node knows of a mesh, its own last change among it."""
-    until, settling = anyio.current_time() + wait, Settling()
+    """Whether the other members have everything that this node knows of a mesh, including its last change."""
+    deadline, check = anyio.current_time() + wait, ConvergenceCheck()
     while True:
         answer: dict[str, Any] = await anyio.to_thread.run_sync(daemon.ask, "converge", {"mesh": mesh})
-        if settling.is_over(answer) or anyio.current_time() >= until:
+        if check.is_stable(answer) or anyio.current_time() >= deadline:
             return json(answer)
-        await anyio.sleep(LOOK_EVERY)
+        await anyio.sleep(CONVERGE_INTERVAL)
 
 
 @router.get("/meshes/{mesh}/wg-quick", response_model=m.Configuration)
 def export(daemon: Asked, mesh: Mesh) -> Response:
-    """What is configured now as a file for wg-quick, without the private key."""
+    """The present configuration of the interface as a file for wg-quick, without the private key."""
     return json({"configuration": wg_quick(daemon.ask("plan", {"mesh": mesh}), None)})
 
 
 @router.get("/routes", response_model=m.Routes)
 def routes(daemon: Asked, mesh: OneMesh = None) -> Response:
-    """The ways that members offer, which are taken and why; and what this node offers."""
+    """The routes that members advertise, which of them are used and why; and what this node advertises."""
     return json(daemon.ask("routes", {"mesh": mesh}))
 
 
@@ -145,11 +144,11 @@ def routes(daemon: Asked, mesh: OneMesh = None) -> Response:
 def why(
     daemon: Asked, destination: Annotated[Name, Query(description="A member or an address.", examples=["tokyo"])]
 ) -> Response:
-    """By which steps a packet gets there, and by which rule each was chosen."""
+    """The hops of a packet to a destination, and the rule that chose each."""
     return json(daemon.ask("why", {"destination": destination}))
 
 
 @router.get("/doctor", response_model=m.Checkup)
 def doctor(daemon: Asked) -> Response:
-    """What keeps meshes from working on this host, as far as the user of this service can see it."""
+    """Check this host for problems that affect meshes, as far as the user of this service can."""
     return json(checkup(daemon.ask, None))

@@ -20,7 +20,7 @@ MAX_HEAD = 16 * 1024
 IDLE_SECONDS = 10
 """seconds between two checks whether a connection is idle. It is closed at the second check in a row that finds it
 so."""
-END_SECONDS = 3
+SHUTDOWN_TIMEOUT = 3
 """seconds for unfinished responses when the service stops."""
 
 
@@ -30,14 +30,14 @@ class Connection(H11Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self._made_at = self.loop.time()
+        self._opened_at = self.loop.time()
         self._make_room()
-        self._waited_after: object = self
+        self._idle_after: object = self
         """The last response when the connection was found idle. The connection itself if it was busy."""
-        self._timer = self.loop.call_later(IDLE_SECONDS, self._look)
+        self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     @property
-    def _waits(self) -> bool:
+    def _is_idle(self) -> bool:
         """Whether no complete request is being answered. Requests without the token are answered at once, so their
         connections always count as idle."""
         return self.cycle is None or self.cycle.response_complete
@@ -47,17 +47,17 @@ class Connection(H11Protocol):
         first, then the others."""
         connections = (each for each in self.connections if isinstance(each, Connection))
         open_now = [each for each in connections if not each.transport.is_closing()]
-        waiting = [each for each in open_now if each is not self and each._waits]
-        if len(open_now) > ROOM and waiting:
-            min(waiting, key=lambda each: (each.cycle is not None, each._made_at)).transport.close()
+        idle = [each for each in open_now if each is not self and each._is_idle]
+        if len(open_now) > ROOM and idle:
+            min(idle, key=lambda each: (each.cycle is not None, each._opened_at)).transport.close()
 
-    def _look(self) -> None:
-        waits = self._waits
-        if waits and self._waited_after is self.cycle:
+    def _check_idle(self) -> None:
+        is_idle = self._is_idle
+        if is_idle and self._idle_after is self.cycle:
             self.transport.close()
             return
-        self._waited_after = self.cycle if waits else self
-        self._timer = self.loop.call_later(IDLE_SECONDS, self._look)
+        self._idle_after = self.cycle if is_idle else self
+        self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._timer.cancel()
@@ -95,6 +95,6 @@ def serve(app: ASGIApp, listening: socket.socket) -> None:
         limit_concurrency=MAX_CONNECTIONS,
         h11_max_incomplete_event_size=MAX_HEAD,
         timeout_keep_alive=IDLE_SECONDS,
-        timeout_graceful_shutdown=END_SECONDS,
+        timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
     )
     uvicorn.Server(config).run([listening])

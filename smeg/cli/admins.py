@@ -14,14 +14,12 @@ import click
 import orjson
 
 from smeg.cli.asking import Settings
-from smeg.cli.backups import opened, passphrase, passphrase_option, taken
+from smeg.cli.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import NODE, duration, mesh_argument
-from smeg.cli.program import report, shared_options
-from smeg.cli.tables import Cell, moment, show_rows
+from smeg.cli.parameters import FILE, NODE, duration, mesh_argument
+from smeg.cli.program import report, shared_options, with_settings
+from smeg.cli.tables import ID_SHOWN, Cell, local_time, rows_of, show_rows
 from smeg.errors import LocalError
-
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 
 
 @click.group()
@@ -32,23 +30,22 @@ def admin() -> None:
 
 @admin.command("list")
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def list_(settings: Settings, mesh: str) -> None:
     """List the admins of MESH."""
-    settings.show(settings.ask("admin-list", {"mesh": mesh}), _listed)
+    settings.show(settings.ask("admin-list", {"mesh": mesh}), _show_admins)
 
 
-def _listed(result: Mapping[str, Any]) -> None:
+def _show_admins(result: Mapping[str, Any]) -> None:
     columns: dict[str, Cell] = {
         "ADMIN": lambda row: (
             str(row.get("name") or "(no member)") + (" (this node)" if row.get("self") is True else "")
         ),
-        "KEY": lambda row: str(row.get("key"))[:12],
-        "SINCE": lambda row: moment(row.get("since")),
-        "EXPIRES": lambda row: moment(row.get("expires")),
+        "KEY": lambda row: str(row.get("key"))[:ID_SHOWN],
+        "SINCE": lambda row: local_time(row.get("since")),
+        "EXPIRES": lambda row: local_time(row.get("expires")),
     }
-    show_rows(result.get("admins") or (), columns)
+    show_rows(rows_of(result, "admins"), columns)
     if result.get("root") is True:
         report(
             "hint", "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
@@ -58,8 +55,7 @@ def _listed(result: Mapping[str, Any]) -> None:
 @admin.command()
 @mesh_argument
 @click.argument("node", type=NODE)
-@shared_options
-@pass_settings
+@with_settings
 def add(settings: Settings, mesh: str, node: str) -> None:
     """Make NODE an admin of MESH, with a key of its own.
 
@@ -78,8 +74,7 @@ def add(settings: Settings, mesh: str, node: str) -> None:
     metavar="TIME",
     help="Also undo what it did in the last TIME, such as 2h, and remove the nodes that it invited.",
 )
-@shared_options
-@pass_settings
+@with_settings
 def remove(settings: Settings, mesh: str, node: str, undo: int | None) -> None:
     """Take the rights of an admin away from NODE.
 
@@ -98,37 +93,36 @@ def root() -> None:
 
 @root.command("export")
 @mesh_argument
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=FILE)
 @passphrase_option
-@shared_options
-@pass_settings
-def export_root(settings: Settings, mesh: str, file: Path, source: str | None) -> None:
+@with_settings
+def export_root(settings: Settings, mesh: str, file: Path, passphrase_file: str | None) -> None:
     """Save the root key of MESH in an encrypted file.
 
     Keep FILE away from this machine, then run `smeg-cli root forget`.
     """
     with new_file(file, PRIVATE) as write:
-        about = settings.ask("admin-list", {"mesh": mesh})
-        if about.get("root") is not True:
+        admins = settings.ask("admin-list", {"mesh": mesh})
+        if admins.get("root") is not True:
             hint = "run this where the mesh was created"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
-        typed = passphrase(source, confirm=True)
+        secret = read_passphrase(passphrase_file, confirm=True)
         # Slow to import.
         from smeg.edges.disk.sealed import seal
 
-        with taken(settings, None) as (archive, _):
-            key = _root_in(archive, str(about.get("mesh")))
-        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": about.get("mesh"), "root": key}), typed))
+        with state_archive(settings, None) as (archive, _):
+            key = _root_key_in(archive, str(admins.get("mesh")))
+        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
     settings.ask("root-exported", {"mesh": mesh})
-    settings.show({"file": str(file)}, lambda _: _exported(mesh, file))
+    settings.show({"file": str(file)}, lambda _: _show_exported(mesh, file))
 
 
-def _exported(mesh: str, file: Path) -> None:
+def _show_exported(mesh: str, file: Path) -> None:
     report("done", f"the root key of {mesh} is in {file}; keep it away from this machine")
     report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
 
 
-def _root_in(archive: bytes, mesh: str) -> str:
+def _root_key_in(archive: bytes, mesh: str) -> str:
     """The root key of a mesh in base64, from a backup of this node."""
     # Slow to import.
     import tarfile
@@ -141,8 +135,7 @@ def _root_in(archive: bytes, mesh: str) -> str:
 
 @root.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def forget(settings: Settings, mesh: str) -> None:
     """Delete the root key of MESH from this node.
 
@@ -155,30 +148,22 @@ def forget(settings: Settings, mesh: str) -> None:
 
 
 @root.command()
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=FILE)
 @passphrase_option
-@shared_options
-@pass_settings
-def use(settings: Settings, file: Path, source: str | None) -> None:
+@with_settings
+def use(settings: Settings, file: Path, passphrase_file: str | None) -> None:
     """Bring the root key in FILE to this node.
 
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """
-    try:
-        sealed = file.read_bytes()
-    except OSError as error:
-        message = f"cannot read {file}: {error.strerror}"
-        raise LocalError("file-failed", message, "give a file from `smeg-cli root export`") from None
-    from smeg.edges.disk.sealed import check
-
-    check(sealed)
-    mesh, key = _read(opened(sealed, source), file)
+    sealed = read_encrypted(file, "root export")
+    mesh, key = _parse_root_file(decrypted(sealed, passphrase_file), file)
     result = settings.ask("root-use", {"mesh": mesh, "root": key})
     settings.ask("root-exported", {"mesh": mesh})
-    settings.show(result, lambda _: _used(str(result.get("mesh"))))
+    settings.show(result, lambda _: _show_used(str(result.get("mesh"))))
 
 
-def _read(content: bytes, file: Path) -> tuple[str, str]:
+def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
     try:
         match orjson.loads(content):
             case {"smegmesh": "root key", "mesh": str(mesh), "root": str(key)}:
@@ -188,6 +173,6 @@ def _read(content: bytes, file: Path) -> tuple[str, str]:
     raise LocalError("wrong-root", f"there is no root key in {file}", "give a file from `smeg-cli root export`")
 
 
-def _used(mesh: str) -> None:
+def _show_used(mesh: str) -> None:
     report("done", f"the root key of {mesh} is on this node")
     report("next", f"when you are done: `smeg-cli root forget {mesh}`")

@@ -1,4 +1,4 @@
-"""Sends commands to the daemon: the socket, the timeout, and the format of the results."""
+"""The values of the options that all commands share, and what they control: the request and the output format."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from smeg.folders import control_socket, usual_folders
 TABLE = "table"
 MACHINES = ("json", "yaml")
 FORMATS = (TABLE, *MACHINES)
-_TIMEOUT = 10.0
+_DEFAULT_TIMEOUT = 10.0
 """seconds."""
 
 
@@ -33,16 +33,19 @@ class Settings:
     timeout: float | None = None
     """seconds."""
 
+    def timeout_or(self, default: float) -> float:
+        return default if self.timeout is None else self.timeout
+
     @property
     def machine(self) -> str | None:
         """`json` or `yaml` if the output is for a program, None if it is for a person."""
         return "json" if self.json else self.format if self.format in MACHINES else None
 
-    def ask(self, command: str, arguments: Mapping[str, Any], timeout: float = _TIMEOUT) -> dict[str, Any]:
+    def ask(self, command: str, arguments: Mapping[str, Any], timeout: float = _DEFAULT_TIMEOUT) -> dict[str, Any]:
         """Send a command to the daemon, and return its result. Waits for --timeout, or else `timeout` seconds. Raises
         `SmegError`."""
         path = self.socket or default_socket()
-        return call(path, command, arguments, timeout if self.timeout is None else self.timeout)
+        return call(path, command, arguments, self.timeout_or(timeout))
 
     def show(self, result: Mapping[str, Any], view: Callable[[Mapping[str, Any]], None]) -> None:
         """Print a result: unchanged with --json or --format, and otherwise with `view`."""
@@ -62,8 +65,8 @@ class Settings:
 def default_socket() -> Path:
     """The socket of this user's daemon, or of root's daemon if only that exists."""
     own = control_socket(usual_folders(os.geteuid() == 0, os.environ)[1])
-    roots = control_socket(usual_folders(True, {})[1])
-    return roots if not own.exists() and roots.parent.exists() else own
+    of_root = control_socket(usual_folders(True, {})[1])
+    return of_root if not own.exists() and of_root.parent.exists() else own
 
 
 def write_json(content: object) -> None:

@@ -18,67 +18,58 @@ import click
 from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.program import report, shared_options
+from smeg.cli.parameters import FILE, config_option
+from smeg.cli.program import report, with_settings
 from smeg.decoding import decode
 from smeg.errors import LocalError
 
 if TYPE_CHECKING:
     from smeg.documents.keys import Secret
 
-_SECONDS = 60.0
+_BACKUP_TIMEOUT = 60.0
 """seconds for the daemon to copy its state."""
-_MOST = 4096
-"""The most bytes of a passphrase."""
-_OFTEN = 3
-"""The most attempts to type the passphrase of a file."""
+_MAX_PASSPHRASE = 4096
+"""bytes."""
+_MAX_ATTEMPTS = 3
 
 passphrase_option = click.option(
     "--passphrase-file",
-    "source",
+    "passphrase_file",
     metavar="FILE",
     help="Read the passphrase from FILE, or from standard input (-), instead of asking.",
-)
-_config_option = click.option(
-    "--config",
-    "config_file",
-    type=click.Path(path_type=Path),
-    metavar="FILE",
-    help="The configuration file. Default: the one that smeg-node reads.",
 )
 
 
 @click.command()
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=FILE)
 @passphrase_option
-@_config_option
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
-def backup(settings: Settings, file: Path, source: str | None, config_file: Path | None) -> None:
+@config_option
+@with_settings
+def backup(settings: Settings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Save the keys and meshes of this node in an encrypted file.
 
     smeg-node can keep running. Keep FILE on another machine: without the admin key of a mesh nobody can ever invite or
     evict again. `smeg-cli restore FILE` puts everything back.
     """
     with new_file(file, PRIVATE) as write:
-        typed = passphrase(source, confirm=True)
+        secret = read_passphrase(passphrase_file, confirm=True)
         # Slow to import.
         from smeg.edges.disk.sealed import seal
 
-        with taken(settings, config_file) as (archive, written):
-            write(seal(archive, typed))
+        with state_archive(settings, config_file) as (archive, confirm_written):
+            write(seal(archive, secret))
             with suppress(LocalError):
                 # The backup is complete even if this fails. Then only the reminder in `status` remains.
-                written()
+                confirm_written()
     settings.show({"file": str(file)}, lambda _: report("done", f"the backup is in {file}; keep it on another machine"))
 
 
 @click.command()
-@click.argument("file", type=click.Path(path_type=Path))
+@click.argument("file", type=FILE)
 @passphrase_option
-@_config_option
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
-def restore(settings: Settings, file: Path, source: str | None, config_file: Path | None) -> None:
+@config_option
+@with_settings
+def restore(settings: Settings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Restore the keys and meshes from a backup.
 
     Stop smeg-node first. Its state folder must not contain a mesh. This machine takes the place of the one that the
@@ -87,14 +78,8 @@ def restore(settings: Settings, file: Path, source: str | None, config_file: Pat
     from smeg.edges.disk.backup import put_back
     from smeg.edges.disk.keyfiles import private_folder
     from smeg.edges.disk.lock import StateLock
-    from smeg.edges.disk.sealed import check
 
-    try:
-        sealed = file.read_bytes()
-    except OSError as error:
-        message = f"cannot read {file}: {error.strerror}"
-        raise LocalError("file-failed", message, "give a file from `smeg-cli backup`") from None
-    check(sealed)
+    sealed = read_encrypted(file, "backup")
     folder = configured(config_file).state_dir
     private_folder(folder)
     try:
@@ -105,7 +90,7 @@ def restore(settings: Settings, file: Path, source: str | None, config_file: Pat
         hint = "stop it with `smeg-cli service remove`, then run this again"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     with closing(lock):
-        names = put_back(folder, opened(sealed, source))
+        names = put_back(folder, decrypted(sealed, passphrase_file))
     settings.show({"meshes": list(names), "folder": str(folder)}, _restored)
 
 
@@ -116,12 +101,12 @@ def _restored(result: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def taken(settings: Settings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
+def state_archive(settings: Settings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
     """The state as an archive, and a function to call when the backup has been written."""
     try:
         if config_file is not None and settings.socket is None:
             settings.socket = configured(config_file).control_socket
-        answer = settings.ask("backup", {}, _SECONDS)
+        answer = settings.ask("backup", {}, _BACKUP_TIMEOUT)
     except LocalError as error:
         if error.problem.code != "daemon-not-running":
             raise
@@ -137,11 +122,11 @@ def taken(settings: Settings, config_file: Path | None) -> Iterator[tuple[bytes,
                 path.unlink()
         yield archive, lambda: settings.ask("backup-written", {"meshes": meshes})
         return
-    yield from _idle_state(configured(config_file).state_dir)
+    yield from _archive_without_daemon(configured(config_file).state_dir)
 
 
-def _idle_state(folder: Path) -> Iterator[tuple[bytes, Callable[[], object]]]:
-    """Like `taken`, for a state folder that no daemon uses."""
+def _archive_without_daemon(folder: Path) -> Iterator[tuple[bytes, Callable[[], object]]]:
+    """Like `state_archive`, for a state folder that no daemon uses."""
     from smeg.edges.disk.store import Store
 
     if not (folder / "identity.key").exists():
@@ -156,40 +141,52 @@ def _idle_state(folder: Path) -> Iterator[tuple[bytes, Callable[[], object]]]:
         yield archive, lambda: store.note_backup(store.only_here())
 
 
-def opened(sealed: bytes, source: str | None) -> bytes:
+def read_encrypted(file: Path, command: str) -> bytes:
+    """The contents of an encrypted file that `smeg-cli COMMAND` has written. Raises `LocalError`."""
+    from smeg.edges.disk.sealed import check
+
+    try:
+        sealed = file.read_bytes()
+    except OSError as error:
+        message = f"cannot read {file}: {error.strerror}"
+        raise LocalError("file-failed", message, f"give a file from `smeg-cli {command}`") from None
+    check(sealed)
+    return sealed
+
+
+def decrypted(sealed: bytes, passphrase_file: str | None) -> bytes:
     from smeg.edges.disk.sealed import unseal
 
-    for left in reversed(range(_OFTEN)):
+    for left in reversed(range(_MAX_ATTEMPTS)):
         try:
-            return unseal(sealed, passphrase(source, confirm=False))
+            return unseal(sealed, read_passphrase(passphrase_file, confirm=False))
         except LocalError as error:
-            if error.problem.code != "wrong-passphrase" or source is not None or not left:
+            if error.problem.code != "wrong-passphrase" or passphrase_file is not None or not left:
                 raise
             report("error", error.problem.message)
     raise AssertionError("the last attempt returned or raised")
 
 
-def passphrase(source: str | None, confirm: bool) -> Secret:
-    """Ask for the passphrase, or read it from the file `source`. It is never in the arguments, which every user of the
-    machine can see."""
+def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
+    """Read the passphrase from a file, or ask for it. It is never an argument, which every user could see."""
     from smeg.documents.keys import Secret
 
-    if source is None:
+    if passphrase_file is None:
         if not sys.stdin.isatty():
             raise click.UsageError("no passphrase: use --passphrase-file FILE, or - for standard input")
         typed = click.prompt("Passphrase", hide_input=True, confirmation_prompt=confirm, err=True)
         return Secret(str(typed).encode("utf-8", "surrogateescape"))
     try:
-        if source == "-":
-            said = sys.stdin.buffer.read(_MOST + 1)
+        if passphrase_file == "-":
+            data = sys.stdin.buffer.read(_MAX_PASSPHRASE + 1)
         else:
-            with open(source, "rb") as opened:
-                said = opened.read(_MOST + 1)
+            with open(passphrase_file, "rb") as file:
+                data = file.read(_MAX_PASSPHRASE + 1)
     except OSError as error:
-        message = f"cannot read a passphrase from {source}: {error.strerror}"
+        message = f"cannot read a passphrase from {passphrase_file}: {error.strerror}"
         raise LocalError("passphrase-unreadable", message, "give the file that contains it") from None
-    line = decode(said).rstrip("\r\n")
-    if not line or len(said) > _MOST:
-        message = f"the passphrase in {source} is {'too long' if line else 'empty'}"
+    line = decode(data).rstrip("\r\n")
+    if not line or len(data) > _MAX_PASSPHRASE:
+        message = f"the passphrase in {passphrase_file} is {'too long' if line else 'empty'}"
         raise LocalError("passphrase-unreadable", message, "give one line of text")
     return Secret(line.encode("utf-8", "surrogateescape"))

@@ -13,7 +13,8 @@ import click
 
 from smeg.cli.asking import Settings, default_socket
 from smeg.cli.files import PUBLIC, new_file
-from smeg.cli.program import UNHEALTHY, report, shared_options
+from smeg.cli.parameters import output_option
+from smeg.cli.program import UNHEALTHY, report, shared_options, with_settings
 from smeg.cli.tables import show_rows
 from smeg.decoding import decode
 from smeg.dns_labels import readable
@@ -25,7 +26,6 @@ if TYPE_CHECKING:
     from smeg.config.configuration import Config
 
 _MAX_BYTES = 1024 * 1024
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 
 
 @click.group()
@@ -35,24 +35,22 @@ def config() -> None:
 
 
 @config.command()
-@click.option("--output", type=click.Path(path_type=Path, allow_dash=True), metavar="FILE",
-              help="Write to a new file, not to standard output.")  # fmt: skip
-@shared_options
-@pass_settings
+@output_option("Write to a new file, not to standard output.")
+@with_settings
 def init(settings: Settings, output: Path | None) -> None:
     """Print a configuration file that explains every setting."""
     from smeg.config.writing import commented
 
-    text = commented(usual())
-    if output is None or str(output) == "-":
+    text = commented(default_config())
+    if output is None:
         settings.show({"configuration": text}, lambda _: click.echo(text, nl=False))
         return
     with new_file(output, PUBLIC) as write:
         write(text)
-    settings.show({"file": str(output)}, lambda _: report("done", _written(output)))
+    settings.show({"file": str(output)}, lambda _: report("done", _created_message(output)))
 
 
-def _written(output: Path) -> str:
+def _created_message(output: Path) -> str:
     return (
         f"created {output}, which smeg-node reads"
         if output.absolute() in config_files(os.geteuid() == 0, os.environ)
@@ -62,40 +60,39 @@ def _written(output: Path) -> str:
 
 @config.command()
 @click.argument("file", required=False)
-@shared_options
-@pass_settings
+@with_settings
 def check(settings: Settings, file: str | None) -> int:
     """Check FILE for mistakes, and name the line of each.
 
     Without FILE it checks the file that smeg-node reads; with -, standard input. A file of the predecessor of smegmesh
     is translated: the command prints the new file and what became of each key, and exits with status 3.
     """
-    name = file or str(usual_file())
+    name = file or str(default_config_file())
     found = {"file": name, **checked(read_text(name), name, known_meshes(settings.socket or default_socket()))}
     if found["predecessor"]:
-        settings.show(found, _translated)
+        settings.show(found, _show_translation)
         return UNHEALTHY
-    found["notes"] += _exposed(Path(name)) if name != "-" else []
-    settings.show(found, lambda _: _right(name, found["set"], found["notes"]))
+    found["notes"] += _permission_notes(Path(name)) if name != "-" else []
+    settings.show(found, lambda _: _show_valid(name, found["set"], found["notes"]))
     return 0
 
 
-def _exposed(file: Path) -> list[str]:
+def _permission_notes(file: Path) -> list[str]:
     """The reason why smeg-node refuses to start with a file that contains commands to run, if there is one."""
     try:
-        check_start(file)
+        check_startable(file)
     except LocalError as error:
         return [f"smeg-node refuses to start with this file: {error.problem}"]
     return []
 
 
-def check_start(file: Path | None = None) -> None:
+def check_startable(file: Path | None = None) -> None:
     """Check that smeg-node can start with a configuration file, by default the usual one. Raises `LocalError`."""
     if configured(file).hooks.any:
         # Slow to import, and few files have hooks.
         from smeg.edges.system.hook_run import check_trusted
 
-        check_trusted(file or usual_file())
+        check_trusted(file or default_config_file())
 
 
 def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> dict[str, Any]:
@@ -109,8 +106,8 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> di
     from smeg.config.remarks import remarks
 
     try:
-        said = _said(parse(text, name, usual()))
-        return {"predecessor": False, "set": said, "notes": remarks(text, name, meshes)}
+        changed = _changed_settings(parse(text, name, default_config()))
+        return {"predecessor": False, "set": changed, "notes": remarks(text, name, meshes)}
     except LocalError:
         if not is_predecessor_file(text):
             raise
@@ -121,7 +118,7 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> di
     return {"predecessor": True, "keys": keys, "configuration": found.text}
 
 
-def usual_file() -> Path:
+def default_config_file() -> Path:
     """The configuration file of this user's smeg-node, or root's if only that exists."""
     own = config_files(os.geteuid() == 0, os.environ)
     return next(filter(os.path.exists, (*own, *config_files(True, {}))), own[0])
@@ -130,16 +127,16 @@ def usual_file() -> Path:
 def configured(file: Path | None) -> Config:
     """The configuration in a file. By default this is the usual file, or the defaults if it does not exist. Raises
     `LocalError`."""
-    path = file or usual_file()
+    path = file or default_config_file()
     if file is None and not os.path.exists(path):
-        return usual()
+        return default_config()
     # Slow to import.
     from smeg.config.configuration import parse
 
-    return parse(read_text(str(path)), str(path), usual())
+    return parse(read_text(str(path)), str(path), default_config())
 
 
-def usual() -> Config:
+def default_config() -> Config:
     """The default configuration on this host."""
     from smeg.config.configuration import defaults
 
@@ -154,34 +151,34 @@ def read_text(file: str) -> str:
         with open(file, "rb") as opened:
             return decode(opened.read(_MAX_BYTES))
     except (OSError, ValueError) as error:
-        words = error.strerror if isinstance(error, OSError) else "not a file name"
+        reason = error.strerror if isinstance(error, OSError) else "not a file name"
         hint = "name an existing file, or create one with `smeg-cli config init --output FILE`"
-        raise LocalError("config-unreadable", f"cannot read {file}: {words}", hint) from None
+        raise LocalError("config-unreadable", f"cannot read {file}: {reason}", hint) from None
 
 
-def _said(parsed: Config) -> dict[str, str]:
+def _changed_settings(parsed: Config) -> dict[str, str]:
     """The settings that differ from the defaults."""
     from smeg.config.keys import KEYS
     from smeg.config.writing import value_text
 
-    base = usual()
+    base = default_config()
     keys = [key for key in KEYS if getattr(parsed, key.field) != getattr(base, key.field)]
-    said = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}
+    changed = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}
     return {
-        **said,
+        **changed,
         **({"meshes": f"[{', '.join(map(value_text, map(readable, parsed.meshes)))}]"} if parsed.meshes else {}),
     }
 
 
-def _right(name: str, said: Mapping[str, str], notes: Iterable[str]) -> None:
-    for key, value in said.items():
+def _show_valid(name: str, changed: Mapping[str, str], notes: Iterable[str]) -> None:
+    for key, value in changed.items():
         click.echo(f"{key}: {value}")
     for note in notes:
         report("note", note)
-    report("done", f"{name} is valid" + ("" if said else ", and changes no default"))
+    report("done", f"{name} is valid" + ("" if changed else ", and changes no default"))
 
 
-def _translated(result: Mapping[str, Any]) -> None:
+def _show_translation(result: Mapping[str, Any]) -> None:
     show_rows(result["keys"], {"LINE": "line", "KEY": "key", "WAS": "value", "NOW": "now", "WHY": "why"})
     click.echo(f"\n# The new configuration:\n{result['configuration']}", nl=False)
     report("hint", "this file is for the predecessor of smegmesh: save the lines above as a new file, and check that")

@@ -8,21 +8,19 @@ from typing import Any
 
 import click
 
-from smeg.cli import views
 from smeg.cli.asking import Settings
 from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.parting import warn_of_losses, yes_option
-from smeg.cli.program import UNHEALTHY, report, shared_options
+from smeg.cli.polling import poll_until
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.tables import ID_SHOWN, names_of, rows_of
 
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
-
-LOOK_EVERY = 0.1
 APPLY_TIMEOUT = 30.0
 """seconds."""
-_LEFT = {
+_NOT_APPLIED = {
     "waiting": "not yet",
     "unreached": "not reached; they will learn of it when they are back",
-    "unknown": "cannot say, for they run an older version",
+    "unknown": "cannot confirm it, because they run an older version",
 }
 
 
@@ -39,8 +37,7 @@ _LEFT = {
     help=f"Wait until all living members have applied it, for at most --timeout (default: {APPLY_TIMEOUT:g}s).",
 )
 @yes_option
-@shared_options
-@pass_settings
+@with_settings
 def evict(settings: Settings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
     """Remove NODE from MESH permanently, on all members.
 
@@ -53,45 +50,38 @@ def evict(settings: Settings, mesh: str, node: str, reason: str, with_guests: bo
     began = time.monotonic()
     result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **guests})
     if wait:
-        result = {**result, **_awaited(settings, mesh, result.get("tunnels") or (), began)}
-    settings.show(result, lambda _: _evicted(mesh, node, result))
+        result = {**result, **_await_applied(settings, mesh, result.get("tunnels") or (), began)}
+    settings.show(result, lambda _: _show_eviction(mesh, node, result))
     return UNHEALTHY if result.get("waiting") else 0
 
 
-def _awaited(settings: Settings, mesh: str, tunnels: Iterable[str], began: float) -> dict[str, Any]:
-    """The members that have removed their tunnels to the evicted nodes, those that have not yet, and the seconds that
-    it took.
-
-    `tunnels` are the WireGuard keys of the evicted nodes."""
-    until = began + (APPLY_TIMEOUT if settings.timeout is None else settings.timeout)
-    found: dict[str, Any] = {}
+def _await_applied(settings: Settings, mesh: str, tunnels: Iterable[str], began: float) -> dict[str, Any]:
+    """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
+    with the seconds since `began`."""
+    deadline = began + settings.timeout_or(APPLY_TIMEOUT)
+    answer: dict[str, Any] = {}
     for tunnel in tunnels:
-        while True:
-            found = settings.ask("evicted", {"mesh": mesh, "wireguard": tunnel})
-            if not found.get("waiting") or time.monotonic() >= until:
+        for _ in poll_until(deadline):
+            answer = settings.ask("evicted", {"mesh": mesh, "wireguard": tunnel})
+            if not answer.get("waiting"):
                 break
-            time.sleep(LOOK_EVERY)
-        if found.get("waiting"):
+        if answer.get("waiting"):
             break
-    return {**found, "seconds": round(time.monotonic() - began, 2)}
+    return {**answer, "seconds": round(time.monotonic() - began, 2)}
 
 
-def _evicted(mesh: str, node: str, result: Mapping[str, Any]) -> None:
+def _show_eviction(mesh: str, node: str, result: Mapping[str, Any]) -> None:
     """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
     report("done", f"evicted {node} from {mesh}")
     if "applied" in result:
-        report("applied", f"after {result['seconds']:g} s by {_names(result['applied'])}")
-        for kind, said in _LEFT.items():
+        report("applied", f"after {result['seconds']:g} s by {names_of(result['applied'])}")
+        for kind, explanation in _NOT_APPLIED.items():
             if result.get(kind):
-                report(kind, f"{_names(result[kind])} ({said})")
-    guests = result.get("guests") or []
-    for stays, said in ((False, "removed with it"), (True, "admitted by it, and still members")):
-        if names := ", ".join(str(guest.get("name")) for guest in guests if guest.get("stays") is stays):
-            report("guests", f"{said}: {names}")
+                report(kind, f"{names_of(result[kind])} ({explanation})")
+    guests = rows_of(result, "guests")
+    for stays, explanation in ((False, "removed with it"), (True, "admitted by it, and still members")):
+        if names := names_of(guest for guest in guests if guest.get("stays") is stays):
+            report("guests", f"{explanation}: {names}")
     if any(guest.get("stays") is True for guest in guests):
-        gone = str(result.get("node"))[: views.ID_SHOWN]
+        gone = str(result.get("node"))[:ID_SHOWN]
         report("hint", f"`smeg-cli evict {mesh} {gone} --with-guests` removes them too")
-
-
-def _names(rows: Iterable[Mapping[str, Any]]) -> str:
-    return ", ".join(str(row.get("name")) for row in rows)

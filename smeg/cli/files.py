@@ -27,7 +27,7 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
     except FileExistsError:
         raise LocalError("file-exists", f"{path} already exists", "remove it or choose another name") from None
     except OSError as error:
-        raise LocalError("file-failed", f"cannot create {path}: {error.strerror}", "choose another place") from error
+        raise LocalError("file-failed", f"cannot create {path}: {error.strerror}", "choose another path") from error
 
     if mode == PRIVATE and os.geteuid() == 0 and os.environ.get("SUDO_UID", "").isdecimal():
         with suppress(OSError):
@@ -39,7 +39,7 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
                 file.write(content.encode() if isinstance(content, str) else content)
             os.fsync(descriptor)
         except OSError as error:
-            raise LocalError("file-failed", f"cannot write {path}: {error.strerror}", "choose another place") from error
+            raise LocalError("file-failed", f"cannot write {path}: {error.strerror}", "choose another path") from error
 
     try:
         yield write

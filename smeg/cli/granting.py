@@ -9,10 +9,8 @@ import click
 
 from smeg.cli.asking import Settings
 from smeg.cli.parameters import NODE, mesh_argument, name, prefix
-from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.program import Ask, report, with_settings
 from smeg.errors import LocalError
-
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 
 
 @click.command()
@@ -23,8 +21,7 @@ pass_settings = click.make_pass_decorator(Settings, ensure=True)
 @click.option("--exit", "exit_", is_flag=True, help="Let NODE be an exit to the internet.")
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can only be a client.")
 @click.option("--tag", "tags", type=name, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
-@shared_options
-@pass_settings
+@with_settings
 def grant(
     settings: Settings,
     mesh: str,
@@ -34,15 +31,15 @@ def grant(
     role: str | None,
     tags: tuple[str, ...],
 ) -> None:
-    """Allow a member more, such as to be an exit.
+    """Give a member more rights, such as to be an exit.
 
     This needs an admin. NODE keeps its address and its tunnels. If it is off, the change applies when it is back. Tags
-    count at once.
+    apply at once.
     """
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
-    asked = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role}
-    _change(settings, {**asked, **({"tags": list(tags)} if tags else {})})
+    arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role}
+    _change(settings, {**arguments, **({"tags": list(tags)} if tags else {})})
 
 
 @click.command()
@@ -50,9 +47,8 @@ def grant(
 @click.argument("node", type=NODE)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True, help="A route that NODE may no longer advertise.")
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit.")
-@click.option("--tag", "tags", type=name, multiple=True, help="A tag to take away, which works at once.")
-@shared_options
-@pass_settings
+@click.option("--tag", "tags", type=name, multiple=True, help="A tag to remove; this applies at once.")
+@with_settings
 def revoke(
     settings: Settings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]
 ) -> None:
@@ -62,12 +58,12 @@ def revoke(
     """
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to take back: --prefix, --exit or --tag")
-    asked = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True}
-    _change(settings, {**asked, **({"tags": list(tags)} if tags else {})})
+    arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True}
+    _change(settings, {**arguments, **({"tags": list(tags)} if tags else {})})
 
 
 def granted(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
-    """Whether this node could allow itself something, because it is an admin."""
+    """Try to grant rights to a node. Returns whether that worked; it does only if this node is an admin."""
     try:
         ask("grant", {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": None})
     except LocalError:
@@ -75,11 +71,11 @@ def granted(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_:
     return True
 
 
-def _change(settings: Settings, asked: Mapping[str, Any]) -> None:
-    settings.show(settings.ask("grant", asked), _changed)
+def _change(settings: Settings, arguments: Mapping[str, Any]) -> None:
+    settings.show(settings.ask("grant", arguments), _show_rights)
 
 
-def _changed(result: Mapping[str, Any]) -> None:
+def _show_rights(result: Mapping[str, Any]) -> None:
     named = [str(prefix) for prefix in result.get("prefixes") or ()]
     # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
     prefixes = "any prefix" if "::/0" in named else ", ".join(named) or "no prefixes"

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 import click
 
 from smeg.cli.asking import MACHINES, Settings
-from smeg.cli.parameters import MESH
-from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.parameters import MESH, output_option
+from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.tables import rows_of
 from smeg.errors import LocalError
 
 if TYPE_CHECKING:
@@ -21,20 +22,18 @@ if TYPE_CHECKING:
 
 TEXTS = ("dot", "mermaid")
 PICTURES = ("svg", "png")
-_DRAW_SECONDS = 300.0
-_AROUND = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
+_GRAPHVIZ_TIMEOUT = 300.0
+_RADIAL_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
 """The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
-MANY = 60
+MAX_LAYERED_NODES = 60
 """The most nodes for a layout in layers, which would become a long strip with more. Larger graphs have the members
 around their mesh."""
 
 
 @click.command("get-graph")
 @click.argument("meshes", type=MESH, metavar="[MESH]...", nargs=-1)
-@click.option("--output", type=click.Path(path_type=Path, allow_dash=True), metavar="FILE",
-              help="Write to a file, not to standard output.")  # fmt: skip
-@partial(shared_options, formats=(*TEXTS, *PICTURES, *MACHINES))
-@click.make_pass_decorator(Settings, ensure=True)
+@output_option("Write to a file, not to standard output.")
+@partial(with_settings, formats=(*TEXTS, *PICTURES, *MACHINES))
 def get_graph(settings: Settings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 
@@ -45,19 +44,19 @@ def get_graph(settings: Settings, meshes: tuple[str, ...], output: Path | None) 
     from smeg.answers.graph_text import dot, mermaid
 
     kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _kind_of(output)
-    graph = graph_asked(settings.ask, meshes)
+    graph = fetch_graph(settings.ask, meshes)
     if settings.machine is not None:
-        settings.write(plain(graph))
+        settings.write(graph_fields(graph))
         return
     text = mermaid(graph) if kind == "mermaid" else dot(graph)
     data = text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
-    if output is None or str(output) == "-":
+    if output is None:
         click.echo(data, nl=False)
         return
     try:
         output.write_bytes(data)
     except OSError as error:
-        raise LocalError("file-failed", f"cannot write {output}: {error.strerror}", "choose another place") from error
+        raise LocalError("file-failed", f"cannot write {output}: {error.strerror}", "choose another path") from error
     report("done", f"wrote {len(graph.nodes)} nodes and {len(graph.edges)} edges to {output}")
 
 
@@ -66,23 +65,23 @@ def _kind_of(output: Path | None) -> str:
     return {"mmd": "mermaid", "gv": "dot"}.get(suffix, suffix if suffix in (*TEXTS, *PICTURES) else "dot")
 
 
-def graph_asked(ask: Ask, meshes: Sequence[str]) -> Graph:
+def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
     from smeg.answers.graph import graph_of
 
-    members, briefs = {}, []
-    known = ask("list-meshes", {}).get("meshes") or []
+    members, references = {}, []
+    known = rows_of(ask("list-meshes", {}), "meshes")
     for name in meshes or [str(mesh.get("id", "")) for mesh in known]:
         answer = ask("members", {"mesh": name})
         mesh = answer.get("mesh") or {}
-        briefs.append(mesh)
-        members[str(mesh.get("id", ""))] = answer.get("members") or []
-    names = {mesh.get("name") for mesh in briefs}
-    routes = ask("routes", {"mesh": None}).get("routes") or []
-    return graph_of(briefs, members, [row for row in routes if row.get("mesh") in names])
+        references.append(mesh)
+        members[str(mesh.get("id", ""))] = rows_of(answer, "members")
+    names = {mesh.get("name") for mesh in references}
+    routes = rows_of(ask("routes", {"mesh": None}), "routes")
+    return graph_of(references, members, [row for row in routes if row.get("mesh") in names])
 
 
-def plain(graph: Graph) -> dict[str, object]:
+def graph_fields(graph: Graph) -> dict[str, object]:
     """The graph as values for JSON."""
     nodes = [
         {"key": node.key, "kind": node.kind.value, "label": node.label, "state": node.state, "marks": list(node.marks)}
@@ -101,14 +100,14 @@ def draw(text: str, kind: str, nodes: int) -> bytes:
     if program is None:
         hint = "install Graphviz (on Debian: `apt install graphviz`), or use --format dot or mermaid"
         raise LocalError("no-graphviz", f"{kind.upper()} needs Graphviz, which is not installed", hint)
-    layout = _AROUND if nodes > MANY else ("-Kdot",)
+    layout = _RADIAL_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
     command = [program, f"-T{kind}", *layout]
     try:
-        done = subprocess.run(command, input=text.encode(), capture_output=True, timeout=_DRAW_SECONDS, check=False)
+        done = subprocess.run(command, input=text.encode(), capture_output=True, timeout=_GRAPHVIZ_TIMEOUT, check=False)
     except subprocess.TimeoutExpired:
         hint = "draw fewer meshes, or write --format dot and draw that with another layout"
-        raise LocalError("graphviz-failed", f"Graphviz was not finished after {_DRAW_SECONDS:g} s", hint) from None
+        raise LocalError("graphviz-failed", f"Graphviz was not finished after {_GRAPHVIZ_TIMEOUT:g} s", hint) from None
     if done.returncode != 0 or not done.stdout:
-        words = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
-        raise LocalError("graphviz-failed", f"Graphviz failed: {words}", "write --format dot and draw that yourself")
+        reason = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
+        raise LocalError("graphviz-failed", f"Graphviz failed: {reason}", "write --format dot and draw that yourself")
     return done.stdout

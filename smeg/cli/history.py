@@ -13,14 +13,12 @@ import orjson
 from smeg.cli.asking import Settings
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import MESH, only_mesh
-from smeg.cli.program import UNHEALTHY, report, shared_options
-from smeg.cli.tables import Cell, moment, show_rows
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.tables import ID_SHOWN, Cell, local_time, show_rows
 from smeg.errors import LocalError
 
 KIND = "history"
 """The type of document that the file names."""
-SHOWN = 12
-"""The characters of an id that are shown if there is no name."""
 
 
 @click.command()
@@ -29,13 +27,12 @@ SHOWN = 12
               help="Also save the signed documents behind it.")  # fmt: skip
 @click.option("--verify", "source", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
               help="Read and check such a file instead; this needs no smeg-node.")  # fmt: skip
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@with_settings
 def history(settings: Settings, mesh: str | None, target: Path | None, source: Path | None) -> int:
     """List who was admitted, changed, evicted or made admin.
 
-    Each line says when, and who signed it. Of each node the latest of each kind is kept. The exit status is 3 if an
-    entry is missing that an admin has listed, or a signature in FILE is wrong.
+    Each line says when it happened, and who signed it. For each node, only the latest entry of each kind is kept.
+    The exit status is 3 if an entry is missing that an admin has listed, or a signature in FILE is wrong.
     """
     if source is not None:
         if target is not None:
@@ -49,7 +46,7 @@ def history(settings: Settings, mesh: str | None, target: Path | None, source: P
         with new_file(target, PRIVATE) as write:
             write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": documents}))
         result["file"] = str(target)
-    settings.show(result, _shown)
+    settings.show(result, _show_history)
     return UNHEALTHY if result.get("missing") or result.get("invalid") else 0
 
 
@@ -62,28 +59,28 @@ def verified(source: Path, mesh: str | None) -> dict[str, Any]:
     from smeg.membership.ledger import Ledger
 
     try:
-        kept = orjson.loads(source.read_bytes())
-        if kept["smegmesh"] != KIND:
+        content = orjson.loads(source.read_bytes())
+        if content["smegmesh"] != KIND:
             raise ValueError
-        about, documents = str(kept["mesh"]), [from_base64(text) for text in kept["documents"]]
+        mesh_id, documents = str(content["mesh"]), [from_base64(text) for text in content["documents"]]
     except (ValueError, LookupError, TypeError):
         hint = "give one from `smeg-cli history --export FILE`"
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
-    if mesh is not None and not about.startswith(mesh):
-        raise LocalError("other-mesh", f"{source} is about the mesh {about}", "with --verify, MESH is an id")
-    ledger = Ledger(about, Verifier())
+    if mesh is not None and not mesh_id.startswith(mesh):
+        raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
+    ledger = Ledger(mesh_id, Verifier())
     wall = int(time.time())
     waiting = ledger.take(documents, wall).waiting
     invalid = len(ledger.take(waiting, wall).waiting) + sum(ledger.intake.refused.values())
     return {**told(ledger), "invalid": invalid}
 
 
-def _shown(result: Mapping[str, Any]) -> None:
+def _show_history(result: Mapping[str, Any]) -> None:
     columns: dict[str, Cell] = {
-        "WHEN": lambda row: moment(row["at"]),
+        "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
-        "WHO": lambda row: str(row["name"] or row["id"][:SHOWN]),
-        "SIGNED BY": lambda row: str(row["by"] or row["signer"][:SHOWN]),
+        "WHO": lambda row: str(row["name"] or row["id"][:ID_SHOWN]),
+        "SIGNED BY": lambda row: str(row["by"] or row["signer"][:ID_SHOWN]),
         "DETAIL": "detail",
     }
     show_rows(result["entries"], columns)
@@ -92,10 +89,10 @@ def _shown(result: Mapping[str, Any]) -> None:
     if result["missing"]:
         report("problem", f"{result['missing']} entries are missing that an admin has listed")
     elif result["listed"]:
-        report("complete", f"nothing is missing of what admins had listed by {moment(result['listed'])}")
+        report("complete", f"nothing is missing of what admins had listed by {local_time(result['listed'])}")
     else:
-        words = "no admin has listed the entries yet, so nobody can say whether some are missing"
-        report("hint", f"{words}; admins list new ones every ten minutes")
+        reason = "no admin has listed the entries yet, so nobody can say whether some are missing"
+        report("hint", f"{reason}; admins list new ones every ten minutes")
     if "file" in result:
         report("done", f"the signed documents are in {result['file']}")
     if "invalid" in result:

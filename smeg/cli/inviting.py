@@ -13,21 +13,24 @@ from click.core import ParameterSource
 
 from smeg.cli.asking import Settings, default_socket
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import Whole, duration, mesh_argument, name, one_of, prefix
+from smeg.cli.parameters import Whole, duration, mesh_argument, name, one_of, output_option, prefix
 from smeg.cli.program import Ask, report, shared_options
 from smeg.cli.qr import qr_code
+from smeg.cli.tables import rows_of
 from smeg.cli.tokens import read_token
 from smeg.errors import LocalError, RemoteError
 
 if TYPE_CHECKING:
     from smeg.local.codes import Code
 
+JOIN_TIMEOUT = 60.0
+"""seconds. The daemon gives up earlier, and reports the reason."""
 CODE_SECONDS = 600
 """seconds for which a code is valid."""
 _TOKEN_SECONDS = 3600
 """seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
 minutes."""
-_ONCE = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
+_CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
 
 
 @click.command()
@@ -47,8 +50,7 @@ _ONCE = "a code works once and for ten minutes, so --code excludes --uses, --exp
 )
 @click.option("--exit", "exit_", is_flag=True, help="Let the new node be an exit to the internet.")
 @click.option("--tag", "tags", type=name, multiple=True, help="A tag for the new node, which rules can name.")
-@click.option("--output", type=click.Path(path_type=Path, allow_dash=True), metavar="FILE",
-              help="Write the token to a new file that only you can read.")  # fmt: skip
+@output_option("Write the token to a new file that only you can read.")
 @shared_options
 @click.pass_context
 def invite(
@@ -70,50 +72,48 @@ def invite(
     secret.
     """
     settings = context.ensure_object(Settings)
-    limits = {"role": role, "prefixes": list(prefixes), "exit": exit_, **({"tags": list(tags)} if tags else {})}
+    rights = {"role": role, "prefixes": list(prefixes), "exit": exit_, **({"tags": list(tags)} if tags else {})}
     if as_code:
         given = (context.get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in given):
-            raise click.UsageError(_ONCE)
-        _show_code(settings, mesh, limits, qr)
+            raise click.UsageError(_CODE_EXCLUDES)
+        _show_code(settings, mesh, rights, qr)
         return
     if qr:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
-    arguments = {"mesh": mesh, "uses": uses, "expires": expires, **limits}
-    if output is None or str(output) == "-":
-        token = _invited(settings.ask, arguments)
+    arguments = {"mesh": mesh, "uses": uses, "expires": expires, **rights}
+    if output is None:
+        token = _new_token(settings.ask, arguments)
         settings.show({"token": token}, lambda _: click.echo(token))
         return
     with new_file(output, PRIVATE) as write:
-        write(f"{_invited(settings.ask, arguments)}\n")
-    if settings.machine is not None:
-        settings.write({"file": str(output)})
-    else:
-        report("done", f"the token is in {output}; delete the file after use")
+        write(f"{_new_token(settings.ask, arguments)}\n")
+    message = f"the token is in {output}; delete the file after use"
+    settings.show({"file": str(output)}, lambda _: report("done", message))
 
 
-def _invited(ask: Ask, arguments: Mapping[str, Any]) -> str:
+def _new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
     match ask("invite", arguments):
         case {"token": str(token)} if token.isascii() and token.isprintable():
             return token
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
-def _show_code(settings: Settings, mesh: str, limits: Mapping[str, Any], qr: bool) -> None:
+def _show_code(settings: Settings, mesh: str, rights: Mapping[str, Any], qr: bool) -> None:
     draw = qr_code() if qr else None
-    code = new_code(settings.ask, mesh, limits, settings.socket)
+    code = new_code(settings.ask, mesh, rights, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS}, lambda _: click.echo(str(code)))
     if settings.machine is None:
         if draw is not None:
             draw(str(code))
         report("next", f"on the other machine: smeg-cli up {code}")
         report("hint", "the code works once, for ten minutes, while this machine is running")
-        if note := private_note(settings.ask, code):
+        if note := private_address_note(settings.ask, code):
             report("hint", note)
 
 
-def new_code(ask: Ask, mesh: str, limits: Mapping[str, Any], control: Path | None = None) -> Code:
-    """Create a code with which one node can join a mesh. `limits` are the same as in a request to invite. `control` is
+def new_code(ask: Ask, mesh: str, rights: Mapping[str, Any], control: Path | None = None) -> Code:
+    """Create a code with which one node can join a mesh. `rights` are the same as in a request to invite. `control` is
     the control socket of smeg-node: everybody who may use it can create codes at the same time. Raises `LocalError`."""
     # Slow to import.
     from smeg.documents.endpoints import is_private, parse_endpoint
@@ -121,34 +121,34 @@ def new_code(ask: Ask, mesh: str, limits: Mapping[str, Any], control: Path | Non
     from smeg.edges.serving.control_group import group_of
     from smeg.local.codes import Code, best_place, inner_place
 
-    token = _invited(ask, {"mesh": mesh, "uses": 1, "expires": _TOKEN_SECONDS, **limits})
-    rows = ask("members", {"mesh": mesh}).get("members") or []
+    token = _new_token(ask, {"mesh": mesh, "uses": 1, "expires": _TOKEN_SECONDS, **rights})
+    rows = rows_of(ask("members", {"mesh": mesh}), "members")
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
-    place = best_place(endpoints)
-    if place is None:
+    endpoint = best_place(endpoints)
+    if endpoint is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
-    inner = inner_place(endpoints, place)
-    own = inner or place
+    inner = inner_place(endpoints, endpoint)
+    own = inner or endpoint
     number, words = offer(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
-    if is_private(own.host) and _asks_router(ask) and (outer := open_at_router(own.port)) is not None:
+    if is_private(own.host) and _uses_port_mapping(ask) and (outer := open_at_router(own.port)) is not None:
         return Code(number, words, outer, own)
-    return Code(number, words, place, inner)
+    return Code(number, words, endpoint, inner)
 
 
-def _asks_router(ask: Ask) -> bool:
+def _uses_port_mapping(ask: Ask) -> bool:
     """Whether smeg-node may ask the router for ports, by its configuration. Only then does it have an actor for
     that."""
-    return any(each.get("name") == "port-mapping" for each in ask("status", {}).get("actors") or [])
+    return any(each.get("name") == "port-mapping" for each in rows_of(ask("status", {}), "actors"))
 
 
-def is_of_code(token: Mapping[str, Any]) -> bool:
+def may_belong_to_code(token: Mapping[str, Any]) -> bool:
     """Whether a row of `list-tokens` may be the token behind a short code."""
     return bool(token["uses"] == 1 and token["expires"] - token["made"] <= _TOKEN_SECONDS)
 
 
-def private_note(ask: Ask, code: Code) -> str:
+def private_address_note(ask: Ask, code: Code) -> str:
     """If the address in a code is private: how a machine in another network can use the code. Otherwise empty."""
     # Slow to import.
     from smeg.documents.endpoints import is_private
@@ -159,7 +159,7 @@ def private_note(ask: Ask, code: Code) -> str:
     gossip = (ask("status", {}).get("gossip") or {}).get("port")
     return (
         f"{host} is a private address. For a machine in another network, type after the @ the address by which `ssh` "
-        f"reaches this machine from there. What is in between, such as a router, has to pass on TCP ports {gossip} and "
+        f"reaches this machine from there. Any router in between has to forward TCP ports {gossip} and "
         f"{port}, and UDP port {port}"
     )
 
@@ -176,21 +176,22 @@ def read_invitation(source: str | None) -> str | Code:
     return read_token(source)
 
 
-def handed_in(invitation: str | Code) -> dict[str, str]:
-    """The arguments of a request to join. A code works only once, so call this when smeg-node is running and can take
-    the token."""
+def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
+    """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
     if isinstance(invitation, str):
         return {"token": invitation}
     # Slow to import.
     from smeg.edges.serving.code_client import fetch
 
-    token, place = fetch(invitation)
-    return {"token": token, "given_at": str(place)}
+    # A code works only once, so check first that the daemon runs.
+    ask("status", {})
+    token, endpoint = fetch(invitation)
+    return {"token": token, "given_at": str(endpoint)}
 
 
 def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
     """Whether one of these members created a code."""
-    hosts = {place.host for place in code.places}
+    hosts = {endpoint.host for endpoint in code.places}
     others = [row for row in members if row.get("self") is not True]
-    places = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
-    return any(place.rpartition(":")[0].strip("[]") in hosts for place in places)
+    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
+    return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)

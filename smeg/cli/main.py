@@ -24,11 +24,11 @@ from smeg.cli.exporting import delete_static, export
 from smeg.cli.granting import grant, revoke
 from smeg.cli.graphs import get_graph
 from smeg.cli.history import history
-from smeg.cli.inviting import handed_in, invite, read_invitation
+from smeg.cli.inviting import JOIN_TIMEOUT, invite, join_arguments, read_invitation
 from smeg.cli.own_clock import report_clock
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument, one_of
 from smeg.cli.parting import warn_of_losses, yes_option
-from smeg.cli.program import UNHEALTHY, Program, report, shared_options
+from smeg.cli.program import UNHEALTHY, Program, report, shared_options, with_settings
 from smeg.cli.queries import query_mesh
 from smeg.cli.reaching import converge, ping
 from smeg.cli.rekeying import rotate_key
@@ -39,11 +39,6 @@ from smeg.cli.tokens_of_mesh import cancel_token, list_tokens
 from smeg.cli.up import up
 from smeg.cli.watching import watch
 from smeg.errors import LocalError
-
-_JOIN_TIMEOUT = 60.0
-"""seconds. The daemon gives up earlier, and reports the reason."""
-
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 
 
 class SmegCli(Program):
@@ -62,7 +57,14 @@ class SmegCli(Program):
     }
 
 
-@click.group(cls=SmegCli, context_settings={"help_option_names": ["-h", "--help"]})
+_FROM_OTHER_MODULES = (
+    up, invite, service, evict, rotate_key, *sharing.COMMANDS, watch, get_graph, query_mesh, doctor, ping, converge,
+    *names.COMMANDS, rules, grant, revoke, admin, root, list_tokens, cancel_token, history, export, delete_static,
+    config, backup, restore, completion, manual,
+)  # fmt: skip
+
+
+@click.group(cls=SmegCli, commands=_FROM_OTHER_MODULES, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="smeg-cli")
 @shared_options
 def main() -> None:
@@ -74,16 +76,14 @@ def main() -> None:
     """
 
 
-for _command in (up, service):
-    main.add_command(_command)
+main.add_command(exit_, "exit")
 
 
 @main.command("new-mesh")
 @click.argument("name")
 @click.option("--ipv4", type=sharing.mesh_range, metavar="RANGE",
               help="Give all members IPv4 addresses in this network, such as 10.20.0.0/16.")  # fmt: skip
-@shared_options
-@pass_settings
+@with_settings
 def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
     """Create a mesh with this node as its first member.
 
@@ -95,53 +95,42 @@ def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
     settings.show(result, views.made_mesh)
 
 
-main.add_command(invite)
-main.add_command(rules)
-
-
 @main.command("join-mesh")
 @click.argument("file", required=False)
-@shared_options
-@pass_settings
+@with_settings
 def join_mesh(settings: Settings, file: str | None) -> None:
     """Join a mesh with the token in FILE.
 
     With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. Instead of FILE
     you can also give a short code from `smeg-cli invite --code`.
     """
-    invitation = read_invitation(file)
-    if not isinstance(invitation, str):
-        # Check first that the daemon runs. Otherwise the code would be used up.
-        settings.ask("status", {})
-    request = handed_in(invitation)
-    settings.show(settings.ask("join-mesh", request, _JOIN_TIMEOUT), views.made_mesh)
+    request = join_arguments(settings.ask, read_invitation(file))
+    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), views.made_mesh)
     report_clock(str(request["token"]))
 
 
 @main.command("leave-mesh")
 @mesh_argument
 @yes_option
-@shared_options
-@pass_settings
+@with_settings
 def leave_mesh(settings: Settings, mesh: str, yes: bool) -> None:
     """Leave MESH and remove its interface from this node.
 
-    The other members are told, and the keys of this node are deleted. But if this node has the root key or an admin key
-    of the mesh, that key stays on disk, and the command prints where.
+    The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
+    key of the mesh, that key stays on disk, and the command prints where.
     """
     warn_of_losses(settings, mesh, None, yes)
-    settings.show(settings.ask("leave-mesh", {"mesh": mesh}), lambda result: _left(mesh, result))
+    settings.show(settings.ask("leave-mesh", {"mesh": mesh}), lambda result: _show_left(mesh, result))
 
 
-def _left(mesh: str, result: Mapping[str, Any]) -> None:
+def _show_left(mesh: str, result: Mapping[str, Any]) -> None:
     report("done", f"left {mesh}")
     if result.get("keys"):
         report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them controls the mesh")
 
 
 @main.command("list-meshes")
-@shared_options
-@pass_settings
+@with_settings
 def list_meshes(settings: Settings) -> None:
     """List the meshes that this node is in."""
     settings.show(settings.ask("list-meshes", {}), views.meshes)
@@ -151,8 +140,7 @@ def list_meshes(settings: Settings) -> None:
 @mesh_argument
 @click.option("--state", "states", type=one_of(["alive", "daemon-down", "pruned", "quarantined"]), multiple=True,
               help="Show only members in this state; can be repeated.")  # fmt: skip
-@shared_options
-@pass_settings
+@with_settings
 def members(settings: Settings, mesh: str, states: tuple[str, ...]) -> None:
     """List the members of MESH and their state.
 
@@ -166,8 +154,7 @@ def members(settings: Settings, mesh: str, states: tuple[str, ...]) -> None:
 @mesh_argument
 @click.option("--without", type=NODE, multiple=True, metavar="NODE",
               help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
-@shared_options
-@pass_settings
+@with_settings
 def plan(settings: Settings, mesh: str, without: tuple[str, ...]) -> None:
     """Show the interface of MESH and pending changes to it."""
     hypothetical = {"without": list(without)} if without else {}
@@ -177,8 +164,7 @@ def plan(settings: Settings, mesh: str, without: tuple[str, ...]) -> None:
 @main.command()
 @click.argument("mesh", type=MESH, required=False)
 @click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
-@shared_options
-@pass_settings
+@with_settings
 def routes(settings: Settings, mesh: str | None, offered: bool) -> None:
     """List the routes that members advertise, and which are used."""
     result = settings.ask("routes", {"mesh": mesh})
@@ -188,9 +174,8 @@ def routes(settings: Settings, mesh: str | None, offered: bool) -> None:
 @main.command()
 @click.argument("source", type=NODE, cls=MeshArgument, required=False)
 @click.argument("destination", type=NODE)
-@click.option("--port", help="Tell whether the rules allow this port, such as 443, 53/udp or ssh.")
-@shared_options
-@pass_settings
+@click.option("--port", help="Show whether the rules allow this port, such as 443, 53/udp or ssh.")
+@with_settings
 def why(settings: Settings, source: str | None, destination: str, port: str | None) -> None:
     """Explain how packets reach a member or an address.
 
@@ -204,18 +189,17 @@ def why(settings: Settings, source: str | None, destination: str, port: str | No
 
 
 @main.command()
-@shared_options
-@pass_settings
+@with_settings
 def reload(settings: Settings) -> None:
     """Apply a changed configuration without dropping tunnels.
 
     The command lists what changed, and which settings need a restart of smeg-node. If the file has a mistake, nothing
     changes.
     """
-    settings.show(settings.ask("reload", {}), _reloaded)
+    settings.show(settings.ask("reload", {}), _show_reloaded)
 
 
-def _reloaded(result: Mapping[str, Any]) -> None:
+def _show_reloaded(result: Mapping[str, Any]) -> None:
     changed, restart = (" ".join(map(str, result.get(name) or ())) for name in ("changed", "restart"))
     report("done", f"changed: {changed}" if changed else "nothing has changed")
     if restart:
@@ -224,8 +208,7 @@ def _reloaded(result: Mapping[str, Any]) -> None:
 
 @main.command()
 @click.argument("mesh", type=MESH, required=False)
-@shared_options
-@pass_settings
+@with_settings
 def status(settings: Settings, mesh: str | None) -> int:
     """Show whether smeg-node and its meshes are healthy.
 
@@ -241,41 +224,13 @@ def status(settings: Settings, mesh: str | None) -> int:
 
 
 @main.command()
-@shared_options
-@pass_settings
+@with_settings
 def metrics(settings: Settings) -> None:
     """Print the metrics of smeg-node as Prometheus gets them.
 
     `smeg-cli manual metrics` explains each one.
     """
     settings.show(settings.ask("metrics", {}), lambda result: click.echo(str(result.get("text", "")), nl=False))
-
-
-_LOOKING = (
-    query_mesh,
-    get_graph,
-    config,
-    doctor,
-    watch,
-    ping,
-    converge,
-    export,
-    delete_static,
-    backup,
-    restore,
-    admin,
-    root,
-    grant,
-    revoke,
-    list_tokens,
-    cancel_token,
-    history,
-)
-for _command in sharing.COMMANDS:
-    main.add_command(_command)
-main.add_command(exit_, "exit")
-for _command in (evict, rotate_key, *names.COMMANDS, *_LOOKING, completion, manual):
-    main.add_command(_command)
 
 
 if __name__ == "__main__":

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import click
 
 from smeg import __version__
+from smeg.cli.sections import Sections
 
 _SHARED = ("socket", "json", "format", "timeout", "help")
 _FILES = (
@@ -18,59 +19,60 @@ _FILES = (
 )
 
 
-def manual_page(program: click.Group, name: str) -> str:
+def manual_page(program: Sections, name: str) -> str:
     """The page as text for man."""
     context = click.Context(program, info_name=name)
     paragraphs = _paragraphs(program)
     lines = [
         f'.TH {name.upper()} 1 "" "smegmesh {__version__}" "User Commands"',
         ".SH NAME",
-        f"{_text(name)} \\- {_text(_first_sentence(paragraphs[0]))}",
+        f"{_escaped(name)} \\- {_escaped(_first_sentence(paragraphs[0]))}",
         ".SH SYNOPSIS",
-        f".B {_text(name)}",
+        f".B {_escaped(name)}",
         "[\\fIOPTIONS\\fR] \\fICOMMAND\\fR [\\fIARGUMENTS\\fR]",
         ".SH DESCRIPTION",
     ]
-    lines += _apart(paragraphs)
+    lines += _separated(paragraphs)
     lines.append(".SH COMMANDS")
-    for command_name, command in program.commands.items():
-        lines += _command(command, click.Context(command, info_name=command_name, parent=context), command_name)
+    for command_name in (each for _, names in program.in_sections(program.commands) for each in names):
+        command = program.commands[command_name]
+        lines += _command_lines(command, click.Context(command, info_name=command_name, parent=context), command_name)
     lines += [".SH OPTIONS OF EVERY COMMAND", "They can come before or after the command."]
     for option in program.params:
-        lines += _option(option, context)
+        lines += _option_lines(option, context)
     lines.append(".SH FILES")
     for path, meaning in _FILES:
-        lines += [".TP", f"\\fI{_text(path)}\\fR", _text(meaning)]
+        lines += [".TP", f"\\fI{_escaped(path)}\\fR", _escaped(meaning)]
     lines += [".SH ENVIRONMENT", ".TP", "\\fBNO_COLOR\\fR", "Set it to turn colours off; see no\\-color.org."]
     return "\n".join([*lines, ""])
 
 
-def _command(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
+def _command_lines(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
     if isinstance(command, click.Group):
         for inner_name, inner in command.commands.items():
-            within = click.Context(inner, info_name=inner_name, parent=context)
-            yield from _command(inner, within, f"{name} {inner_name}")
+            inner_context = click.Context(inner, info_name=inner_name, parent=context)
+            yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
         return
     arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
     own = [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED and not p.hidden]
     options = " [\\fIOPTIONS\\fR]" if own else ""
-    yield f".SS {_text(' '.join([name, *arguments]))}{options}"
-    yield from _apart(_paragraphs(command))
+    yield f".SS {_escaped(' '.join([name, *arguments]))}{options}"
+    yield from _separated(_paragraphs(command))
     for option in own:
-        yield from _option(option, context)
+        yield from _option_lines(option, context)
 
 
-def _option(option: click.Parameter, context: click.Context) -> Iterator[str]:
+def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[str]:
     record = option.get_help_record(context)
     if record is not None:
-        names, words = record
-        yield from (".TP", f"\\fB{_text(names)}\\fR", _text(" ".join(words.split())) or "\\&")
+        names, help_text = record
+        yield from (".TP", f"\\fB{_escaped(names)}\\fR", _escaped(" ".join(help_text.split())) or "\\&")
 
 
-def _apart(paragraphs: list[str]) -> Iterator[str]:
+def _separated(paragraphs: list[str]) -> Iterator[str]:
     for number, paragraph in enumerate(paragraphs):
         yield from ([".PP"] if number else [])
-        yield _text(paragraph) or "\\&"
+        yield _escaped(paragraph) or "\\&"
 
 
 def _paragraphs(command: click.Command) -> list[str]:
@@ -83,7 +85,7 @@ def _first_sentence(text: str) -> str:
     return sentence[:1].lower() + sentence[1:]
 
 
-def _text(text: str) -> str:
+def _escaped(text: str) -> str:
     """Escape text so that roff prints it unchanged. Dashes stay ASCII dashes, which can be copied into a shell."""
     escaped = text.replace("\\", "\\e").replace("-", "\\-").replace("'", "\\(aq").replace("`", "\\(ga")
     escaped = escaped.replace("^", "\\(ha").replace("~", "\\(ti")

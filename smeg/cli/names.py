@@ -9,48 +9,45 @@ import click
 
 from smeg.cli.asking import Settings
 from smeg.cli.parameters import Whole, mesh_argument, one_of
-from smeg.cli.program import report, shared_options
+from smeg.cli.program import report, with_settings
 from smeg.dns_labels import spelt
 
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 _PROTOCOL = one_of(["tcp", "udp"])
 
 
 @click.command("put-alias")
 @mesh_argument
 @click.argument("alias")
-@shared_options
-@pass_settings
+@with_settings
 def put_alias(settings: Settings, mesh: str, alias: str) -> None:
     """Give this node a second name in MESH.
 
     An empty ALIAS ('') removes it. An alias has 1 to 63 letters, digits and hyphens. It also works in DNS, as
     ALIAS.MESH.smeg.
     """
-    words = (
+    message = (
         f"this node is now also called {spelt(alias)} in {mesh}"
         if alias
         else f"this node no longer has an alias in {mesh}"
     )
-    _change(settings, "put-alias", {"mesh": mesh, "alias": alias}, words)
+    _change(settings, "put-alias", {"mesh": mesh, "alias": alias}, message)
 
 
 @click.command("put-description")
 @mesh_argument
 @click.argument("text")
-@shared_options
-@pass_settings
+@with_settings
 def put_description(settings: Settings, mesh: str, text: str) -> None:
     """Describe this node in one line for other members.
 
     An empty TEXT ('') removes the description. The limit is 256 bytes.
     """
-    words = (
+    message = (
         f"the members of {mesh} can now see the description"
         if text
         else f"this node no longer has a description in {mesh}"
     )
-    _change(settings, "put-description", {"mesh": mesh, "description": text}, words)
+    _change(settings, "put-description", {"mesh": mesh, "description": text}, message)
 
 
 @click.command("set-service")
@@ -59,8 +56,7 @@ def put_description(settings: Settings, mesh: str, text: str) -> None:
 @click.option("--port", type=Whole(1, 65535), required=True)
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True)
 @click.option("--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for DNS; can be repeated.")
-@shared_options
-@pass_settings
+@with_settings
 def set_service(settings: Settings, mesh: str, name: str, port: int, protocol: str, texts: tuple[str, ...]) -> None:
     """Announce a service on this node, such as http.
 
@@ -68,25 +64,24 @@ def set_service(settings: Settings, mesh: str, name: str, port: int, protocol: s
     can announce 16 services with 16 attributes each, and 1536 bytes in all.
     """
     service = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
-    words = f"announced {name.lower()} on {protocol} port {port} to {mesh}"
-    _change(settings, "set-service", {"mesh": mesh, "service": service}, words)
+    message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"
+    _change(settings, "set-service", {"mesh": mesh, "service": service}, message)
 
 
 @click.command("delete-service")
 @mesh_argument
 @click.argument("name")
 @click.option("--protocol", type=_PROTOCOL, help="Withdraw only this one. Default: both.")
-@shared_options
-@pass_settings
+@with_settings
 def delete_service(settings: Settings, mesh: str, name: str, protocol: str | None) -> None:
     """Withdraw a service that this node has announced."""
-    which = {"mesh": mesh, "name": name, **({"protocol": protocol} if protocol else {})}
-    _change(settings, "delete-service", which, f"{name.lower()} is no longer announced to {mesh}")
+    arguments = {"mesh": mesh, "name": name, **({"protocol": protocol} if protocol else {})}
+    _change(settings, "delete-service", arguments, f"{name.lower()} is no longer announced to {mesh}")
 
 
-def _change(settings: Settings, command: str, arguments: Mapping[str, Any], words: str) -> None:
+def _change(settings: Settings, command: str, arguments: Mapping[str, Any], message: str) -> None:
     result = settings.ask(command, arguments)
-    settings.show(result, lambda _: report("done", words))
+    settings.show(result, lambda _: report("done", message))
 
 
 COMMANDS = (put_alias, put_description, set_service, delete_service)

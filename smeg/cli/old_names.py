@@ -43,12 +43,12 @@ GONE: Mapping[str, Mapping[str, str]] = {
 """For each command, the old options without an equivalent, and what to do instead."""
 
 
-def modernised(typed: Sequence[str]) -> list[str]:
+def modernised(words: Sequence[str]) -> list[str]:
     """Translate the words of a command line. Raises `click.UsageError` for an option without an equivalent."""
-    at = _command(typed)
-    if at is None or typed[at] not in _KNOWN:
-        return list(typed)
-    command, before, rest = COMMANDS.get(typed[at], typed[at]), list(typed[:at]), list(typed[at + 1 :])
+    index = _command_index(words)
+    if index is None or words[index] not in _KNOWN:
+        return list(words)
+    command, before, rest = COMMANDS.get(words[index], words[index]), list(words[:index]), list(words[index + 1 :])
     gone, arguments = GONE.get(command, {}), ARGUMENTS.get(command, {})
     found: dict[str, str] = {}
     others: list[str] = []
@@ -67,17 +67,17 @@ def modernised(typed: Sequence[str]) -> list[str]:
     order = list(dict.fromkeys(arguments.values()))
     first = [found[name] for name in order if name in found]
     # After `--`, words that begin with a dash are not options.
-    shielded = ["--", *first] if any(word.startswith("-") for word in first) and "--" not in others else first
-    return [*before, command, *(others + shielded if shielded[:1] == ["--"] else shielded + others)]
+    protected = ["--", *first] if any(word.startswith("-") for word in first) and "--" not in others else first
+    return [*before, command, *(others + protected if protected[:1] == ["--"] else protected + others)]
 
 
-def _command(typed: Sequence[str]) -> int | None:
+def _command_index(words: Sequence[str]) -> int | None:
     """The index of the command: the first word that is neither an option nor the value of one."""
-    value = False
-    for at, word in enumerate(typed):
-        if not value and not word.startswith("-"):
-            return at
-        value = not value and word in _WITH_VALUE
+    is_value = False
+    for index, word in enumerate(words):
+        if not is_value and not word.startswith("-"):
+            return index
+        is_value = not is_value and word in _WITH_VALUE
     return None
 
 

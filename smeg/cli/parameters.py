@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import wraps
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import click
 
 from smeg import notation
 from smeg.cli.asking import Settings
+from smeg.cli.tables import ID_SHOWN, rows_of
 from smeg.dns_labels import WORDS, label
 from smeg.errors import LocalError, SmegError
 from smeg.model.restored import REPLACED
@@ -23,9 +25,25 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 _F = TypeVar("_F", bound=Callable[..., Any])
-_COMPLETE_SECONDS = 1.0
-_MOST = 200
-"""The most names that are offered to a shell."""
+FILE = click.Path(path_type=Path)
+_COMPLETION_TIMEOUT = 1.0
+_MAX_COMPLETIONS = 200
+
+
+def config_option(command: _F) -> _F:
+    """Gives a command the option --config, as its argument `config_file`."""
+    text = "The configuration file. Default: the one that smeg-node reads."
+    return click.option("--config", "config_file", type=FILE, metavar="FILE", help=text)(command)
+
+
+def output_option(text: str) -> Callable[[_F], _F]:
+    """The option --output with this help text. Its value is None for standard output."""
+
+    def file_or_none(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
+        return None if str(path) == "-" else path
+
+    file = click.Path(path_type=Path, allow_dash=True)
+    return click.option("--output", type=file, metavar="FILE", callback=file_or_none, help=text)
 
 
 def one_of(words: Sequence[str]) -> click.Choice[str]:
@@ -56,26 +74,26 @@ class Whole(click.types.IntParamType):
 
 def duration(text: str) -> int:
     """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. The least is one second."""
-    found = round(_read(notation.duration, text))
+    found = round(_parsed(notation.duration, text))
     if found < 1:
         raise click.BadParameter(f"{text!r} is less than a second")
     return found
 
 
-def span(text: str) -> int:
+def duration_or_zero(text: str) -> int:
     """The same as `duration`, but it may be 0."""
-    return 0 if _read(notation.duration, text) == 0 else duration(text)
+    return 0 if _parsed(notation.duration, text) == 0 else duration(text)
 
 
 def seconds(text: str) -> float:
     """A time to wait, from 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
-    found = _read(notation.seconds, text)
+    found = _parsed(notation.seconds, text)
     if not 0.01 <= found <= 3600:
         raise click.BadParameter(f"{text!r} is not between 10ms and 1h")
     return found
 
 
-def _read(read: Callable[[str], float], text: str) -> float:
+def _parsed(read: Callable[[str], float], text: str) -> float:
     try:
         return read(text)
     except ValueError as error:
@@ -124,7 +142,7 @@ def address(text: str) -> str:
         raise click.BadParameter(str(error)) from None
 
 
-class Named(click.types.StringParamType):
+class KnownName(click.types.StringParamType):
     """The name of an object that the daemon knows. To complete it, a shell asks the daemon, and waits for at most a
     second."""
 
@@ -150,16 +168,15 @@ class Named(click.types.StringParamType):
             return []
         # A shell would split a name with spaces into several words, and could misinterpret special characters.
         plain = (name for name in dict.fromkeys(names) if re.fullmatch(r"[\w.-]+", name))
-        return [CompletionItem(name) for name in plain if name.startswith(incomplete)][:_MOST]
+        return [CompletionItem(name) for name in plain if name.startswith(incomplete)][:_MAX_COMPLETIONS]
 
 
 def _names(settings: Settings, command: str, arguments: dict[str, str], rows: str = "meshes") -> list[str]:
-    found = settings.ask(command, arguments, _COMPLETE_SECONDS).get(rows)
-    return [str(row.get("name")) for row in found if isinstance(row, dict)] if isinstance(found, list) else []
+    return [str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT), rows)]
 
 
-MESH = Named("list-meshes", "meshes")
-NODE = Named("members", "members")
+MESH = KnownName("list-meshes", "meshes")
+NODE = KnownName("members", "members")
 
 
 class MeshArgument(click.Argument):
@@ -169,11 +186,15 @@ class MeshArgument(click.Argument):
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
     ) -> tuple[Any, list[str]]:
         names = [str(each.name) for each in ctx.command.params if isinstance(each, click.Argument)]
-        typed = [opts.get(name) for name in names]
+        values = [opts.get(name) for name in names]
         # During completion, the last arguments are still missing. Then the first word is MESH.
-        if not ctx.resilient_parsing and not isinstance(typed[-1], str) and all(isinstance(t, str) for t in typed[:-1]):
+        if (
+            not ctx.resilient_parsing
+            and not isinstance(values[-1], str)
+            and all(isinstance(t, str) for t in values[:-1])
+        ):
             # click passes the same dictionary to all parameters.
-            cast("dict[str, Any]", opts).update(zip(names, [typed[-1], *typed[:-1]], strict=True))
+            cast("dict[str, Any]", opts).update(zip(names, [values[-1], *values[:-1]], strict=True))
         return super().handle_parse_result(ctx, opts, args)
 
 
@@ -181,34 +202,34 @@ def mesh_argument(command: _F) -> _F:
     """Gives a command the argument `mesh`: the typed name, or the only mesh of this node."""
 
     @wraps(command)
-    def asked(*given: Any, mesh: str | None, **named: Any) -> Any:
+    def with_mesh(*args: Any, mesh: str | None, **kwargs: Any) -> Any:
         settings = click.get_current_context().ensure_object(Settings)
-        return command(*given, mesh=only_mesh(settings) if mesh is None else mesh, **named)
+        return command(*args, mesh=only_mesh(settings) if mesh is None else mesh, **kwargs)
 
-    return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(asked))
+    return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
 def only_mesh(settings: Settings) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
-    meshes = settings.ask("list-meshes", {}).get("meshes") or []
+    meshes = rows_of(settings.ask("list-meshes", {}), "meshes")
     names = [str(mesh.get("name")) for mesh in meshes]
     if len(names) == 1:
         return names[0]
     if names:
         # Meshes with the same name are distinguished by their ids.
         known = (
-            name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:12]})"
+            name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:ID_SHOWN]})"
             for name, mesh in zip(names, meshes, strict=True)
         )
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(known))}")
-    if why := eviction(settings):
+    if why := eviction_message(settings):
         raise LocalError("unknown-mesh", f"this node is not in a mesh: {why}", "ask an admin for a code to join again")
     hint = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
-def eviction(settings: Settings) -> str | None:
+def eviction_message(settings: Settings) -> str | None:
     """The message from `status` if this node was evicted from a mesh, or if another machine has taken its place, and it
     has not joined a mesh again."""
-    problems = settings.ask("status", {}).get("problems") or []
+    problems = rows_of(settings.ask("status", {}), "problems")
     return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED)), None)

@@ -11,6 +11,7 @@ import click
 
 from smeg.cli.asking import Settings
 from smeg.cli.program import Ask, report
+from smeg.cli.tables import rows_of
 from smeg.errors import LocalError
 
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -24,10 +25,10 @@ yes_option: Callable[[_F], _F] = click.option(
 
 
 def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
-    """The losses of a mesh if `node` left it, or this node if that is None: its last admin, or its root key. Empty if
-    the daemon is of an older version, which cannot tell."""
+    """What a mesh would lose without `node`, or without this node if that is None: its last admin, or its root key.
+    Empty if the daemon is too old to know."""
     try:
-        return list(ask("parting", {"mesh": mesh, "node": node}).get("losses") or [])
+        return rows_of(ask("parting", {"mesh": mesh, "node": node}), "losses")
     except LocalError as error:
         if error.problem.code != "unknown-command":
             raise

@@ -12,7 +12,7 @@ import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
@@ -31,9 +31,9 @@ from smeg.moved import departed
 
 FAILED, USAGE, UNHEALTHY, INTERRUPTED = 1, 2, 3, 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
-_NEXT = "`smeg-cli status` shows whether smeg-node has a problem"
+_DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 """The hint for errors of the daemon that have none."""
-_WORDS = {
+_SYNONYMS = {
     "up": "start init create new",
     "up CODE": "join connect",
     "up --name NAME": "rename name hostname",
@@ -50,7 +50,7 @@ _WORDS = {
     "--help": "help",
     "--version": "version",
 }
-_MEANT = {word: command for command, words in _WORDS.items() for word in words.split()}
+_COMMAND_BY_SYNONYM = {word: command for command, synonyms in _SYNONYMS.items() for word in synonyms.split()}
 """Words that other programs use for a command, with the equivalent here. click's own suggestions would miss them, or be
 wrong."""
 _TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
@@ -62,7 +62,7 @@ Ask = Callable[[str, Mapping[str, Any]], dict[str, Any]]
 """Sends a command with its arguments to the daemon, and returns the answer. Raises `SmegError`."""
 
 
-def _remember(context: click.Context, parameter: click.Parameter, value: object) -> None:
+def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
     settings = context.ensure_object(Settings)
     if value not in (None, False) and parameter.name is not None:
         setattr(settings, parameter.name, value)
@@ -73,15 +73,20 @@ def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
     `Settings`."""
     for option in (
         click.option("--timeout", type=seconds, metavar="TIME", expose_value=False,
-                     callback=_remember, help="How long to wait for an answer from smeg-node, such as 30s."),
-        click.option("--format", type=one_of(formats), expose_value=False, callback=_remember,
+                     callback=_store_option, help="How long to wait for an answer from smeg-node, such as 30s."),
+        click.option("--format", type=one_of(formats), expose_value=False, callback=_store_option,
                      help="The output format."),
-        click.option("--json", is_flag=True, expose_value=False, callback=_remember, help="Print JSON."),
+        click.option("--json", is_flag=True, expose_value=False, callback=_store_option, help="Print JSON."),
         click.option("--socket", type=click.Path(path_type=Path), metavar="PATH", expose_value=False,
-                     callback=_remember, help="The control socket of smeg-node."),
+                     callback=_store_option, help="The control socket of smeg-node."),
     ):  # fmt: skip
         command = option(command)
     return command
+
+
+def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS) -> Callable[..., Any]:
+    """Gives a command the `shared_options`, and passes their values as its first argument."""
+    return shared_options(click.make_pass_decorator(Settings, ensure=True)(command), formats)
 
 
 class Program(Sections):
@@ -90,8 +95,8 @@ class Program(Sections):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args[0] in _MEANT and self.get_command(ctx, args[0]) is None:
-            ctx.fail(f"No such command '{args[0]}'. Did you mean '{_MEANT[args[0]]}'?")
+        if args[0] in _COMMAND_BY_SYNONYM and self.get_command(ctx, args[0]) is None:
+            ctx.fail(f"No such command '{args[0]}'. Did you mean '{_COMMAND_BY_SYNONYM[args[0]]}'?")
         return super().resolve_command(ctx, args)
 
     def main(
@@ -107,15 +112,15 @@ class Program(Sections):
             if isinstance(stream, io.TextIOWrapper):
                 # Characters that the terminal cannot show are replaced by their codes.
                 stream.reconfigure(errors="backslashreplace")
-        typed = list(sys.argv[1:] if args is None else args)
-        machine = _machine(typed)
+        words = list(sys.argv[1:] if args is None else args)
+        machine = _machine_format(words)
         try:
-            status = super().main(modernised(typed), prog_name or "smeg-cli", complete_var, False, **extra)
+            status = super().main(modernised(words), prog_name or "smeg-cli", complete_var, False, **extra)
             sys.stdout.flush()
         except BrokenPipeError:
-            _leave(FAILED)
+            _exit(FAILED)
         except (click.Abort, KeyboardInterrupt):
-            _leave(INTERRUPTED)
+            _exit(INTERRUPTED)
         except NoArgsIsHelpError as error:
             error.show()
             sys.exit(USAGE)
@@ -124,12 +129,12 @@ class Program(Sections):
         sys.exit(status if isinstance(status, int) else 0)
 
 
-def _machine(typed: Sequence[str]) -> str | None:
+def _machine_format(words: Sequence[str]) -> str | None:
     """The format for errors. It is also found if the other arguments are invalid."""
-    if "--json" in typed:
+    if "--json" in words:
         return "json"
-    typed = [word.lower() for word in typed]
-    pairs = {*pairwise(typed), *(word.partition("=")[::2] for word in typed)}
+    words = [word.lower() for word in words]
+    pairs = {*pairwise(words), *(word.partition("=")[::2] for word in words)}
     return next((name for name in MACHINES if ("--format", name) in pairs), None)
 
 
@@ -140,34 +145,31 @@ def _fail(error: Exception, machine: str | None) -> NoReturn:
         machine = None
     try:
         if machine is not None:
-            said = {"code": problem.code, "message": problem.message, "hint": problem.hint}
             write = write_yaml if machine == "yaml" else write_json
-            write({"error": {name: without_token(text) for name, text in said.items()}})
+            write({"error": problem_fields(problem)})
     except OSError:
         # Standard error may still be writable.
         machine = None
     with suppress(OSError):
-        report("error", problem.message)
-        if problem.hint:
-            report("hint", problem.hint)
-    _leave(status)
+        report_error(problem)
+    _exit(status)
 
 
 def _problem(error: Exception) -> tuple[Problem, int]:
     match error:
         case SmegError():
-            return replace(error.problem, hint=error.problem.hint or _NEXT), FAILED
+            return replace(error.problem, hint=error.problem.hint or _DEFAULT_HINT), FAILED
         case click.ClickException():
             context = error.ctx if isinstance(error, click.UsageError) else None
             name = context.command_path if context is not None else "smeg-cli"
             # click lists the possible values on separate lines, with tabs.
             message = " ".join(error.format_message().split())
             return Problem("usage", message, f"see `{name} --help`"), error.exit_code
-        case OSError(strerror=str(words)) if refuses_output(error):
-            message = f"cannot write the output: {words}"
-            return Problem("output-failed", message, "write to another place"), FAILED
-        case OSError(strerror=str(words)):
-            message = f"{words}: {error.filename}" if error.filename else words
+        case OSError(strerror=str(reason)) if refuses_output(error):
+            message = f"cannot write the output: {reason}"
+            return Problem("output-failed", message, "redirect the output elsewhere"), FAILED
+        case OSError(strerror=str(reason)):
+            message = f"{reason}: {error.filename}" if error.filename else reason
             return Problem("system", message, "`smeg-cli doctor` checks this host for problems"), FAILED
         case _:
             # The text of the exception may contain secrets from the input.
@@ -179,11 +181,22 @@ def report(label: str, text: str) -> None:
     tell(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
 
 
+def report_error(problem: Problem) -> None:
+    report("error", problem.message)
+    if problem.hint:
+        report("hint", problem.hint)
+
+
+def problem_fields(problem: Problem) -> dict[str, str]:
+    """A problem as fields for JSON, without any token that was given by mistake."""
+    return {name: without_token(text).encode(errors="replace").decode() for name, text in asdict(problem).items()}
+
+
 def without_token(text: str) -> str:
     """Shorten everything that looks like a token."""
     return _TOKEN.sub(r"\1…", text)
 
 
-def _leave(status: int) -> NoReturn:
+def _exit(status: int) -> NoReturn:
     drop_unwritten()
     sys.exit(status)

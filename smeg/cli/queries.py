@@ -15,8 +15,8 @@ import click
 
 from smeg.cli.asking import TABLE, Settings, write_json
 from smeg.cli.parameters import mesh_argument
-from smeg.cli.program import shared_options
-from smeg.cli.tables import clean, show_table
+from smeg.cli.program import with_settings
+from smeg.cli.tables import clean, rows_of, show_table
 from smeg.errors import LocalError
 
 Row = Mapping[str, Any]
@@ -49,21 +49,20 @@ def search(expression: str, members: list[Any]) -> Any:
         with warnings.catch_warnings():
             # jmespath warns of deprecated ways to write literals.
             warnings.simplefilter("ignore", PendingDeprecationWarning)
-            found = jmespath.search(expression, rows)
+            result = jmespath.search(expression, rows)
     except (JMESPathError, ValueError, TypeError, LookupError, AttributeError) as error:
         raise LocalError("bad-query", f"cannot evaluate this JMESPath expression: {error}", _HINT) from None
     except RecursionError:
         raise LocalError("bad-query", "the expression is nested too deeply", _HINT) from None
-    if isinstance(found, jmespath.visitor._Expression):
+    if isinstance(result, jmespath.visitor._Expression):
         raise LocalError("bad-query", "an expression reference (&…) has no value by itself", _HINT)
-    return found
+    return result
 
 
 @click.command("query-mesh")
 @mesh_argument
 @click.argument("expression")
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@with_settings
 def query_mesh(settings: Settings, mesh: str, expression: str) -> None:
     """Query the members with a JMESPath expression.
 
@@ -72,19 +71,18 @@ def query_mesh(settings: Settings, mesh: str, expression: str) -> None:
 
         smeg-cli query-mesh paris "[?state=='alive'].name"
     """
-    answer = settings.ask("members", {"mesh": mesh}).get("members")
-    found = search(expression, answer if isinstance(answer, list) else [])
+    result = search(expression, rows_of(settings.ask("members", {"mesh": mesh}), "members"))
     if settings.format == TABLE and not settings.json:
-        show(found)
+        _show_result(result)
     elif settings.machine is not None:
-        settings.write(found)
+        settings.write(result)
     else:
-        write_json(found)
+        write_json(result)
 
 
-def show(found: Any) -> None:
+def _show_result(result: Any) -> None:
     """Print a result: lists of objects as a table, and other values on a line each."""
-    rows = found if isinstance(found, list) else [found]
+    rows = result if isinstance(result, list) else [result]
     if rows and all(isinstance(row, dict) for row in rows):
         columns = list(dict.fromkeys(name for row in rows for name in row))
         show_table([name.upper() for name in columns], [[_cell(row.get(name)) for name in columns] for row in rows])
@@ -100,8 +98,8 @@ def _cell(value: Any) -> str:
         case bool():
             return "true" if value else "false"
         case list():
-            return " ".join(_cell(one) for one in value)
+            return " ".join(_cell(item) for item in value)
         case dict():
-            return " ".join(f"{name}={_cell(one)}" for name, one in value.items())
+            return " ".join(f"{name}={_cell(item)}" for name, item in value.items())
         case _:
             return str(value)

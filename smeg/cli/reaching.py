@@ -6,7 +6,6 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -15,13 +14,17 @@ import click
 from smeg.cli import views
 from smeg.cli.asking import Settings
 from smeg.cli.parameters import NODE, Whole, mesh_argument
-from smeg.cli.program import FAILED, UNHEALTHY, report, shared_options
+from smeg.cli.polling import poll_for
+from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
+from smeg.cli.tables import names_of, rows_of
 from smeg.errors import LocalError
 
-LOOK_EVERY = 0.25
+CONVERGE_INTERVAL = 0.25
 """seconds."""
-SETTLED = 4
+STABLE_ANSWERS = 4
 """The number of equal results in a row that are required. A change that was just made may not show in the first one."""
+MAX_PINGED = 8
+"""members that `up` and `rotate-key` ping."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
 _TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 
@@ -29,47 +32,46 @@ _TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 @click.command()
 @click.argument("node", type=NODE)
 @click.option("--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@with_settings
 def ping(settings: Settings, node: str, count: int) -> int:
     """Ping a member or address, and show the path to it.
 
     The path is that of `smeg-cli why`. The exit status is 1 if there is no answer.
     """
-    way = settings.ask("why", {"destination": node})
+    path = settings.ask("why", {"destination": node})
     if settings.machine is None:
-        views.why(way)
-    command = _command(way, count)
+        views.why(path)
+    command = _ping_command(path, count)
     if settings.machine is None:
         click.echo()
         return FAILED if subprocess.run(command, check=False).returncode else 0
-    result = pinged_along(way, count)
+    result = ping_along(path, count)
     settings.write(result)
     return 0 if result["received"] else FAILED
 
 
-def pinged_along(way: Mapping[str, Any], count: int) -> dict[str, Any]:
+def ping_along(path: Mapping[str, Any], count: int) -> dict[str, Any]:
     """The answer of `why`, and the result of pinging its destination `count` times. Raises `LocalError`: `no-ping`,
     `not-reached`."""
-    done = subprocess.run(_command(way, count), capture_output=True, check=False)
-    return {**way, **pinged(done.stdout.decode(errors="replace"))}
+    done = subprocess.run(_ping_command(path, count), capture_output=True, check=False)
+    return {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
 
 
-def _command(way: Mapping[str, Any], count: int) -> list[str]:
+def _ping_command(path: Mapping[str, Any], count: int) -> list[str]:
     # If only the first tunnel does not respond, there are steps. Then the ping shows whether it still does not.
-    if way.get("reached") is not True and not way.get("steps"):
-        message = f"there is no path to {way.get('name') or way.get('destination')}: {way.get('problem')}"
+    if path.get("reached") is not True and not path.get("steps"):
+        message = f"there is no path to {path.get('name') or path.get('destination')}: {path.get('problem')}"
         raise LocalError("not-reached", message, "run `smeg-cli doctor` to check this host")
     program = shutil.which("ping")
     if program is None:
         raise LocalError("no-ping", "the program ping is not installed", "on Debian: `apt install iputils-ping`")
-    return [program, "-6", "-n", "-c", str(count), "-W", "2", str(way.get("destination"))]
+    return [program, "-6", "-n", "-c", str(count), "-W", "2", str(path.get("destination"))]
 
 
-def pinged(said: str) -> dict[str, Any]:
+def parse_ping_summary(output: str) -> dict[str, Any]:
     """Parse the summary that ping prints: the number of packets, and the times in milliseconds, or None if no packet
     came back."""
-    counts, times = _SUMMARY.search(said), _TIMES.search(said)
+    counts, times = _SUMMARY.search(output), _TIMES.search(output)
     return {
         "sent": int(counts[1]) if counts else 0,
         "received": int(counts[2]) if counts else 0,
@@ -79,25 +81,36 @@ def pinged(said: str) -> dict[str, Any]:
     }
 
 
-class Settling:
-    """Decides from several answers of `converge` whether the members agree for good."""
+def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -> list[str]:
+    """Send one echo request to each address, all at once. `addresses` is by name. Returns the names that answered."""
+    # Slow to import.
+    from concurrent.futures import ThreadPoolExecutor
+
+    from smeg.edges.system.echo import echoes
+
+    with ThreadPoolExecutor(MAX_PINGED) as pool:
+        times = pool.map(lambda address: echoes(address, timeout, source), addresses.values())
+        return [name for name, seconds in zip(addresses, times, strict=True) if seconds is not None]
+
+
+class ConvergenceCheck:
+    """Decides from consecutive answers of `converge` whether the members agree."""
 
     def __init__(self) -> None:
-        self._same = 0
+        self._equal_answers = 0
         self._digest: object = None
 
-    def is_over(self, answer: Mapping[str, Any]) -> bool:
+    def is_stable(self, answer: Mapping[str, Any]) -> bool:
         done = answer.get("converged") is True
-        self._same = self._same + 1 if done and answer.get("digest") == self._digest else int(done)
+        self._equal_answers = self._equal_answers + 1 if done and answer.get("digest") == self._digest else int(done)
         self._digest = answer.get("digest")
-        return self._same >= SETTLED
+        return self._equal_answers >= STABLE_ANSWERS
 
 
 @click.command()
 @mesh_argument
 @click.option("--wait", is_flag=True, help="Wait until they have, for at most --timeout (default: 60s).")
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@with_settings
 def converge(settings: Settings, mesh: str, wait: bool) -> int:
     """Check whether other members have this node's changes.
 
@@ -105,28 +118,25 @@ def converge(settings: Settings, mesh: str, wait: bool) -> int:
     two for a client. In a larger mesh, changes spread to the rest at the same time, but those are not checked. The exit
     status is 3 if a member is out of date or none can be heard.
     """
-    limit = 60.0 if settings.timeout is None else settings.timeout
-    until, settling = time.monotonic() + limit, Settling()
-    while True:
-        # --timeout limits the whole wait here. Each answer has its own limit.
+    timeout, check = settings.timeout_or(60.0), ConvergenceCheck()
+    for _ in poll_for(timeout, CONVERGE_INTERVAL):
         answer = settings.ask("converge", {"mesh": mesh})
-        if settling.is_over(answer) or not wait:
+        if check.is_stable(answer) or not wait:
             break
-        if time.monotonic() >= until:
-            names = ", ".join(str(row.get("name")) for row in answer.get("lacking") or []) or "no member can be heard"
-            hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
-            raise LocalError("not-converged", f"some members are still out of date after {limit:g} s: {names}", hint)
-        time.sleep(LOOK_EVERY)
-    settings.show(answer, _converged)
+    else:
+        names = names_of(rows_of(answer, "lacking")) or "no member can be heard"
+        hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
+        raise LocalError("not-converged", f"some members are still out of date after {timeout:g} s: {names}", hint)
+    settings.show(answer, _show_convergence)
     return 0 if answer.get("converged") is True else UNHEALTHY
 
 
-def _converged(answer: Mapping[str, Any]) -> None:
+def _show_convergence(answer: Mapping[str, Any]) -> None:
     heard, alive, agreeing = answer.get("heard"), answer.get("alive"), answer.get("agreeing")
     rest = "" if answer.get("whole") is True else f"; {alive} members are alive, and the rest were not checked"
     if answer.get("converged") is True:
         report("done", f"all {heard} members that this node hears are up to date{rest}")
         return
     report("lacking", f"{agreeing} of {heard} members that this node hears are up to date{rest}")
-    for row in answer.get("lacking") or []:
+    for row in rows_of(answer, "lacking"):
         report("lacking", str(row.get("name")))

@@ -9,104 +9,86 @@ from typing import Any
 import click
 
 from smeg.cli.asking import Settings
-from smeg.cli.parameters import mesh_argument, span
-from smeg.cli.program import UNHEALTHY, report, shared_options
-from smeg.cli.tables import moment
+from smeg.cli.parameters import duration_or_zero, mesh_argument
+from smeg.cli.polling import poll_until
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.reaching import MAX_PINGED, ping_all
+from smeg.cli.tables import local_time, rows_of
 from smeg.errors import LocalError
 
-_SECONDS = 60.0
+_TIMEOUT = 60.0
 """seconds for the whole command."""
-_ECHO_SECONDS = 1.0
-_LOOK_EVERY = 0.2
-_MOST = 8
-"""The most members that are pinged."""
+_PING_TIMEOUT = 1.0
 
 
 @click.command("rotate-key")
 @mesh_argument
-@click.option("--overlap", type=span, default="24h", show_default=True,
+@click.option("--overlap", type=duration_or_zero, default="24h", show_default=True,
               help="How long the old address works, too. With 0s it ends at once.")  # fmt: skip
 @click.option("--end-old", is_flag=True,
-              help="Keep the present key, and end the old one now that a `rotate-key` before has left.")  # fmt: skip
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+              help="Keep the present key, and end the overlap of an earlier `rotate-key` now.")  # fmt: skip
+@with_settings
 def rotate_key(settings: Settings, mesh: str, overlap: int, end_old: bool) -> int:
     """Replace this node's WireGuard key in MESH.
 
-    The address follows from the key, so this node gets a new one. Names lead there, and the old one works for a while,
-    too. An admin has to be up. The command ends when members answer at the new address.
+    The address is derived from the key, so this node gets a new one. Names resolve to the new address, and the old one
+    keeps working for a while. An admin has to be online. The command ends when members answer at the new address.
     """
-    until = time.monotonic() + (_SECONDS if settings.timeout is None else settings.timeout)
+    deadline = time.monotonic() + settings.timeout_or(_TIMEOUT)
     if end_old:
         ended = settings.ask("rotate-key", {"mesh": mesh, "end_old": True})
-        _await_end(settings, mesh, ended, until)
+        _await_end(settings, mesh, ended, deadline)
         settings.show(ended, lambda _: report("done", f"{ended.get('former')} has ended in {ended.get('mesh')}"))
         return 0
-    asked = settings.ask("rotate-key", {"mesh": mesh, "overlap": overlap})
-    _moved(settings, mesh, asked, until)
-    reached, silent = _reach(settings, mesh, str(asked.get("address")), until)
+    answer = settings.ask("rotate-key", {"mesh": mesh, "overlap": overlap})
+    _await_new_address(settings, mesh, answer, deadline)
+    reached, silent = _ping_members(settings, mesh, str(answer.get("address")), deadline)
     # Only now is the port certain to be the new one.
-    now = _moved(settings, mesh, asked, until)
-    about = {name: now.get(name) for name in ("interface", "port", "role")}
-    settings.show({**asked, **about, "reached": reached, "silent": silent}, _view)
+    row = _await_new_address(settings, mesh, answer, deadline)
+    details = {name: row.get(name) for name in ("interface", "port", "role")}
+    settings.show({**answer, **details, "reached": reached, "silent": silent}, _show_rotation)
     return UNHEALTHY if silent and not reached else 0
 
 
-def _moved(settings: Settings, mesh: str, asked: Mapping[str, Any], until: float) -> Mapping[str, Any]:
-    """Wait until this node has its new address in the mesh. Returns the daemon's description of the mesh. Raises
-    `LocalError`."""
-    while True:
-        for row in settings.ask("list-meshes", {}).get("meshes") or []:
+def _await_new_address(settings: Settings, mesh: str, answer: Mapping[str, Any], deadline: float) -> Mapping[str, Any]:
+    """Wait until this node has its new address. Returns the mesh's row of `list-meshes`. Raises `LocalError`."""
+    for _ in poll_until(deadline):
+        for row in rows_of(settings.ask("list-meshes", {}), "meshes"):
             same = mesh == row.get("name") or str(row.get("id")).startswith(mesh)
-            if same and row.get("address") == asked.get("address"):
-                return dict(row)
-        if time.monotonic() >= until:
-            message = f"{asked.get('signer')} has not signed the new key yet"
-            raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
-        time.sleep(_LOOK_EVERY)
+            if same and row.get("address") == answer.get("address"):
+                return row
+    message = f"{answer.get('signer')} has not signed the new key yet"
+    raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
 
 
-def _await_end(settings: Settings, mesh: str, asked: Mapping[str, Any], until: float) -> None:
+def _await_end(settings: Settings, mesh: str, answer: Mapping[str, Any], deadline: float) -> None:
     """Wait until this node has a certificate without its old key. Raises `LocalError`."""
-    while True:
-        rows = settings.ask("members", {"mesh": mesh}).get("members") or []
+    for _ in poll_until(deadline):
+        rows = rows_of(settings.ask("members", {"mesh": mesh}), "members")
         if not any(row.get("self") is True and "former_address" in row for row in rows):
             return
-        if time.monotonic() >= until:
-            message = f"{asked.get('signer')} has not signed yet that the old key has ended"
-            raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
-        time.sleep(_LOOK_EVERY)
+    message = f"{answer.get('signer')} has not signed yet that the old key has ended"
+    raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
 
 
-def _reach(settings: Settings, mesh: str, address: str, until: float) -> tuple[list[str], list[str]]:
-    """Ping some of the live members from this address until all of them answer, or time is up. Returns the names of
-    those that answered, and of the others."""
-    # Slow to import.
-    from concurrent.futures import ThreadPoolExecutor
-
-    from smeg.edges.system.echo import echoes
-
-    rows = settings.ask("members", {"mesh": mesh, "state": ["alive"]}).get("members") or []
-    others = {str(row.get("name")): str(row.get("address")) for row in rows if row.get("self") is not True}
-    left = dict(list(others.items())[:_MOST])
+def _ping_members(settings: Settings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
+    """Ping some living members until all of them answer. Returns the names that answered, and the others."""
+    rows = rows_of(settings.ask("members", {"mesh": mesh, "state": ["alive"]}), "members")
+    others = [row for row in rows if row.get("self") is not True][:MAX_PINGED]
+    silent = {str(row.get("name")): str(row.get("address")) for row in others}
     reached: list[str] = []
-    while left:
-        with ThreadPoolExecutor(_MOST) as pool:
-            answers = pool.map(lambda to: echoes(to, _ECHO_SECONDS, address), left.values())
-            found = [name for name, took in zip(left, answers, strict=True) if took is not None]
-        reached += found
-        left = {name: to for name, to in left.items() if name not in found}
-        if time.monotonic() >= until:
+    for _ in poll_until(deadline):
+        reached += ping_all(silent, _PING_TIMEOUT, source)
+        silent = {name: address for name, address in silent.items() if name not in reached}
+        if not silent:
             break
-        if left and not found:
-            time.sleep(_LOOK_EVERY)
-    return reached, list(left)
+    return reached, list(silent)
 
 
-def _view(result: Mapping[str, Any]) -> None:
+def _show_rotation(result: Mapping[str, Any]) -> None:
     report("done", f"this node is at {result.get('address')} in {result.get('mesh')}")
     if overlap := int(result.get("overlap") or 0):
-        until = moment(int(time.time()) + overlap)
+        until = local_time(int(time.time()) + overlap)
         report("note", f"{result.get('former')} works until {until}, too")
     note = f"the new interface is {result.get('interface')}"
     if result.get("role") != "client":

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,8 +15,9 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from smeg.cli.asking import Settings
-from smeg.cli.configuring import check_start, configured, usual
-from smeg.cli.program import report, shared_options
+from smeg.cli.configuring import check_startable, configured, default_config
+from smeg.cli.polling import poll_for
+from smeg.cli.program import Ask, report, shared_options, with_settings
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
@@ -28,10 +28,8 @@ if TYPE_CHECKING:
 
 AWAY = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
 """Codes of errors that may mean that the daemon is still starting."""
-_MORE = f"{sys.executable} -m pip install fastapi uvicorn"
-_START_SECONDS = 30.0
-_LOOK_EVERY = 0.1
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
+_INSTALL_API = f"{sys.executable} -m pip install fastapi uvicorn"
+_START_TIMEOUT = 30.0
 
 
 @click.group()
@@ -42,42 +40,37 @@ def service() -> None:
 
 @service.command()
 @click.option("--api", is_flag=True, help="Start smeg-api, too: the web page and the REST API.")
-@shared_options
-@pass_settings
+@with_settings
 def install(settings: Settings, api: bool) -> None:
     """Start smeg-node now and at every boot.
 
     This needs systemd. Without it, smeg-node runs in the background until the machine shuts down.
     """
-    result = running(settings)
+    result = ensure_running(settings)
     if api:
         result["api"] = _serve_api(settings)
-    settings.show(result, _installed)
+    settings.show(result, _show_installed)
 
 
 @service.command()
-@shared_options
-@pass_settings
+@with_settings
 def restart(settings: Settings) -> None:
     """Start smeg-node again, for example after an upgrade. No packet is lost."""
-    if os.geteuid():
-        raise LocalError("needs-root", "only root can restart this machine's smeg-node", "run this as root")
-    restarted(settings)
+    _require_root("restart this machine's smeg-node")
+    restart_daemon(settings)
     if (api := _api()) and api.runs:
         api.restart()
     settings.show({"restarted": True}, lambda _: report("done", "smeg-node was restarted"))
 
 
 @service.command()
-@shared_options
-@pass_settings
+@with_settings
 def remove(settings: Settings) -> None:
     """Stop smeg-node and smeg-api, and do not start them at boot.
 
     The configuration, keys and meshes are kept.
     """
-    if os.geteuid():
-        raise LocalError("needs-root", "only root can stop this machine's smeg-node", "run this as root")
+    _require_root("stop this machine's smeg-node")
     if api := _api():
         api.remove()
     done = _service().remove()
@@ -85,7 +78,7 @@ def remove(settings: Settings) -> None:
         folder = configured(None).state_dir
     except LocalError:
         # A mistake in the configuration must not keep anybody from removing the service.
-        folder = usual().state_dir
+        folder = default_config().state_dir
     open_exit(folder)
     settings.show(
         {"removed": done}, lambda _: report("done", "stopped smeg-node" if done else "the service was not installed")
@@ -103,22 +96,20 @@ def open_exit(folder: Path) -> None:
 
 @service.command()
 @click.argument("user")
-@shared_options
-@pass_settings
+@with_settings
 def allow(settings: Settings, user: str) -> None:
-    """Let USER look at the meshes without sudo.
+    """Give USER read-only access to the meshes without sudo.
 
     The user is added to the group smegmesh. Its members can run `status`, `members` and other commands that only show
     something. They cannot change anything.
     """
-    if os.geteuid():
-        raise LocalError("needs-root", "only root can add a user to a group", "run this as root")
+    _require_root("add a user to a group")
     # Slow to import.
     from smeg.edges.system.service import add_to_group
 
-    if add_to_group(user, VIEWERS) and runs(settings):
+    if add_to_group(user, VIEWERS) and daemon_answers(settings):
         # The daemon looks up the group only when it starts.
-        restarted(settings)
+        restart_daemon(settings)
     done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
     settings.show({"user": user}, lambda _: report("done", done))
 
@@ -127,21 +118,20 @@ def _serve_api(settings: Settings) -> dict[str, str]:
     """Run smeg-api as its own user, now and at every boot. Raises `LocalError`."""
     from smeg.edges.system.service import make_api_user
 
-    if os.geteuid():
-        raise LocalError("needs-root", "only root can install a service", "run this as root")
+    _require_root("install a service")
     if find_spec("fastapi") is None or find_spec("uvicorn") is None:
-        raise LocalError("package-missing", "smeg-api needs packages that are not installed", f"run `{_MORE}`")
-    keeper = _api()
-    if keeper is None:
+        raise LocalError("package-missing", "smeg-api needs packages that are not installed", f"run `{_INSTALL_API}`")
+    manager = _api()
+    if manager is None:
         raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` itself instead")
     if make_api_user():
         # The daemon looks up the group of smeg-api only when it starts.
-        restarted(settings)
-    keeper.start()
+        restart_daemon(settings)
+    manager.start()
     return {"page": "http://localhost:51880/", "token_file": "/var/lib/smeg-api/token"}
 
 
-def runs(settings: Settings) -> bool:
+def daemon_answers(settings: Settings) -> bool:
     """Whether a daemon answers. Raises `LocalError`, also if --socket was given and no daemon answers there."""
     try:
         settings.ask("status", {})
@@ -152,50 +142,55 @@ def runs(settings: Settings) -> bool:
     return True
 
 
-def may_start() -> None:
+def check_may_start() -> None:
     """Raises `LocalError` if this user may not start smeg-node."""
     if os.geteuid():
         hint = "run this as root, such as `sudo smeg-cli up`"
         raise LocalError("needs-root", "smeg-node is not running, and only root can start it", hint)
 
 
-def running(settings: Settings) -> dict[str, Any]:
+def ensure_running(settings: Settings) -> dict[str, Any]:
     """Start the daemon if it does not run, wait until it answers, and have it start at every boot. Raises `LocalError`.
 
     In the result, `started` says whether it was started now, and `at_boot` whether it will start at boot.
     """
-    started, keeper = not runs(settings), _service()
+    started, manager = not daemon_answers(settings), _service()
     if started:
-        may_start()
-        keeper.start()
-        _await(settings.ask, keeper)
+        check_may_start()
+        manager.start()
+        _await_daemon(settings.ask, manager)
     elif not os.geteuid():
-        keeper.keep()
-    return {"started": started, "at_boot": keeper.at_boot}
+        manager.keep()
+    return {"started": started, "at_boot": manager.at_boot}
 
 
-def restarted(settings: Settings) -> None:
+def restart_daemon(settings: Settings) -> None:
     """Restart the daemon, and wait until it answers. Raises `LocalError`. If its configuration would prevent the start,
     the old daemon keeps running."""
     try:
-        check_start()
+        check_startable()
     except LocalError as error:
         hint = f"{error.problem.hint}; until then smeg-node is not restarted"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
-    keeper = _service()
-    keeper.restart()
-    _await(settings.ask, keeper)
+    manager = _service()
+    manager.restart()
+    _await_daemon(settings.ask, manager)
+
+
+def _require_root(action: str) -> None:
+    if os.geteuid():
+        raise LocalError("needs-root", f"only root can {action}", "run this as root")
 
 
 def _service() -> Service:
     # Slow to import.
-    from smeg.edges.system.service import service as keeper
+    from smeg.edges.system.service import service as service_manager
 
     state, runtime = usual_folders(os.geteuid() == 0, os.environ)
     # In some containers only /run is writable.
-    usual = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
-    log = next(filter(can_write, usual), usual[0]) if os.geteuid() == 0 else state / "smeg-node.log"
-    return keeper(control_socket(runtime), log)
+    logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
+    log = next(filter(can_write, logs), logs[0]) if os.geteuid() == 0 else state / "smeg-node.log"
+    return service_manager(control_socket(runtime), log)
 
 
 def _api() -> Systemd | None:
@@ -204,24 +199,20 @@ def _api() -> Systemd | None:
     return api_service()
 
 
-def _await(ask: Callable[[str, Mapping[str, Any]], Any], keeper: Service) -> None:
-    deadline = time.monotonic() + _START_SECONDS
-    while True:
+def _await_daemon(ask: Ask, manager: Service) -> None:
+    for _ in poll_for(_START_TIMEOUT):
         try:
             ask("status", {})
             return
         except LocalError as error:
             if error.problem.code not in AWAY:
                 raise
-            if why := keeper.ended():
-                raise LocalError(why.code, why.message, why.hint) from None
-            if time.monotonic() >= deadline:
-                message = f"smeg-node did not answer within {_START_SECONDS:g} s"
-                raise LocalError("start-failed", message, f"see `{keeper.log}`") from None
-        time.sleep(_LOOK_EVERY)
+        if problem := manager.ended():
+            raise LocalError(problem.code, problem.message, problem.hint)
+    raise LocalError("start-failed", f"smeg-node did not answer within {_START_TIMEOUT:g} s", f"see `{manager.log}`")
 
 
-def _installed(result: Mapping[str, Any]) -> None:
+def _show_installed(result: Mapping[str, Any]) -> None:
     report("done", "smeg-node is running" + (" and will start at boot" if result["at_boot"] else ""))
     if not result["at_boot"]:
         report("hint", "smeg-node will not start at boot on this machine: run this command again after every boot")

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from errno import EROFS
 from pathlib import Path
 
-from smeg.cli.configuring import read_text, usual
+from smeg.cli.configuring import default_config, read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.folders import config_files
@@ -27,7 +27,7 @@ hostsFile: /etc/hosts
 _NEW_HOSTS = "127.0.0.1 localhost\n::1 localhost\n"
 
 
-def settle(values: Mapping[str, str]) -> bool:
+def update_config(values: Mapping[str, str]) -> bool:
     """Make sure that the configuration file has these values. Returns whether it had to be changed. Raises
     `LocalError`.
 
@@ -40,14 +40,14 @@ def settle(values: Mapping[str, str]) -> bool:
     files = config_files(os.geteuid() == 0, os.environ)
     path = next(filter(os.path.exists, files), None)
     before = None if path is None else read_text(str(path))
-    text = _HEAD + _way_of_names() if before is None else before
+    text = _HEAD + _name_resolution_setting() if before is None else before
     # If the file has a mistake, this raises an error, and the file stays unchanged.
-    known = parse(text, str(path or files[0]), usual())
-    text = with_keys(text, {name: value for name, value in values.items() if getattr(known, name) != value})
-    names = parse(text, str(path or files[0]), usual()).hosts_file
+    present = parse(text, str(path or files[0]), default_config())
+    text = with_keys(text, {name: value for name, value in values.items() if getattr(present, name) != value})
+    hosts_file = parse(text, str(path or files[0]), default_config()).hosts_file
     # Minimal systems have no hosts file. Under systemd, smeg-node can only change a file that exists.
-    if names and not os.path.exists(names):
-        _replace(Path(names), _NEW_HOSTS)
+    if hosts_file and not os.path.exists(hosts_file):
+        _replace(Path(hosts_file), _NEW_HOSTS)
     if text in (before, _HEAD):
         return False
     if path is None:
@@ -62,7 +62,7 @@ def settle(values: Mapping[str, str]) -> bool:
     return True
 
 
-def _way_of_names() -> str:
+def _name_resolution_setting() -> str:
     """The setting with which this machine can resolve the names of members; empty if there is none."""
     # Slow to import.
     from smeg.edges.system.resolved import is_asked

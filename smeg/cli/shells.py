@@ -7,17 +7,16 @@ from importlib import resources
 import click
 
 from smeg.cli.asking import Settings
-from smeg.cli.program import shared_options
+from smeg.cli.program import with_settings
+from smeg.cli.sections import Sections
 
 SHELLS = ("bash", "zsh", "fish")
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
 _PROGRAM, _VARIABLE = "smeg-cli", "_SMEG_CLI_COMPLETE"
 
 
 @click.command()
 @click.argument("shell", type=click.Choice(SHELLS))
-@shared_options
-@pass_settings
+@with_settings
 def completion(settings: Settings, shell: str) -> None:
     """Print a script for tab completion in SHELL.
 
@@ -30,18 +29,17 @@ def completion(settings: Settings, shell: str) -> None:
     # Slow to import.
     from click.shell_completion import ShellComplete, get_completion_class
 
-    found = get_completion_class(shell)
-    assert found is not None, "click knows these three"
-    made = found(click.Group(), {}, _PROGRAM, _VARIABLE)
+    shell_class = get_completion_class(shell)
+    assert shell_class is not None, "click knows these three"
+    completer = shell_class(click.Group(), {}, _PROGRAM, _VARIABLE)
     # The `source` method of the subclass would start the shell to find out its version.
-    text = ShellComplete.source(made)
+    text = ShellComplete.source(completer)
     settings.show({"script": text}, lambda _: click.echo(text, nl=False))
 
 
 @click.command()
 @click.argument("page", required=False)
-@shared_options
-@pass_settings
+@with_settings
 @click.pass_context
 def manual(context: click.Context, settings: Settings, page: str | None) -> None:
     """Print the manual page, or a PAGE of the documentation, such as dns.
@@ -49,7 +47,7 @@ def manual(context: click.Context, settings: Settings, page: str | None) -> None
     To read the manual page, type: smeg-cli manual | man -l -
     """
     root = context.find_root().command
-    assert isinstance(root, click.Group)
+    assert isinstance(root, Sections)
     from smeg.cli.manual import manual_page
 
     text = manual_page(root, _PROGRAM) if page is None else _documentation(page)

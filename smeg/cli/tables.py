@@ -15,14 +15,16 @@ from typing import Any, TextIO
 
 import click
 
-from smeg.cli.typed_commands import with_typed_commands
+from smeg.cli.typed_commands import with_sudo_in_text
 from smeg.decoding import legible
 from smeg.dns_labels import readable
 
+ID_SHOWN = 12
+"""The characters of an id that are shown. The daemon accepts any unique prefix of an id."""
 _GAP = 2
-WHOLE = "ADDRESS"
+UNBROKEN_COLUMN = "ADDRESS"
 """The column whose cells are never broken, because people copy them. Others are wrapped instead."""
-_DRAWN = 200
+_MAX_WRAPPED_ROWS = 200
 """The most rows that are wrapped to the width of a terminal. That takes milliseconds for each row."""
 
 
@@ -35,7 +37,7 @@ def clean(text: str) -> str:
     return "".join(c if c.isprintable() or not legible(c) else c.encode("unicode_escape").decode("ascii") for c in text)
 
 
-_STATES: Mapping[str, str] = {
+_STATE_COLOURS: Mapping[str, str] = {
     "alive": "green",
     "active": "green",
     "healthy": "green",
@@ -51,20 +53,20 @@ _STATES: Mapping[str, str] = {
 """The colours of cells that contain only a state."""
 
 
-def painted(text: str, colour: str, err: bool = False) -> str:
+def coloured(text: str, colour: str, err: bool = False) -> str:
     """`text` in a colour if the output is a terminal: see no-color.org. `err` stands for standard error."""
-    return click.style(text, fg=colour) if colourful(sys.stderr if err else sys.stdout) else text
+    return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
 
 
 def tell(label: str, text: str, colour: str, err: bool = False) -> None:
     """Print `label: text`. Further lines of the text are aligned below the first one. Commands in the text are in
     backticks."""
-    shown, blank = painted(label, colour, err), " " * len(label)
-    for number, line in enumerate(with_typed_commands(text).split("\n")):
+    shown, blank = coloured(label, colour, err), " " * len(label)
+    for number, line in enumerate(with_sudo_in_text(text).split("\n")):
         click.echo(f"{blank if number else shown}: {clean(line)}", err=err)
 
 
-def colourful(stream: TextIO | None = None) -> bool:
+def uses_colour(stream: TextIO | None = None) -> bool:
     return (stream or sys.stdout).isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
@@ -87,38 +89,48 @@ def rows_of(result: Row, name: str) -> list[dict[str, Any]]:
     return [row for row in value if isinstance(row, dict)] if isinstance(value, list) else []
 
 
-def moment(at: object) -> str:
+def object_of(result: Row, name: str) -> Row:
+    """An object in an answer. Empty if it is missing."""
+    value = result.get(name)
+    return value if isinstance(value, dict) else {}
+
+
+def names_of(rows: Iterable[Row]) -> str:
+    return ", ".join(cell_text(row, "name") for row in rows)
+
+
+def local_time(at: object) -> str:
     """A time in seconds since 1970 as the local date and time. Empty if there is none."""
     if not isinstance(at, int) or not 0 < at < 2**33:
         return ""
     return datetime.fromtimestamp(at).isoformat(" ", "minutes")
 
 
-def show_rows(rows: Iterable[Row], columns: Mapping[str, Cell], spare: Sequence[str] = ()) -> None:
-    """Print a table with a line for each row. `columns` says for each heading what is below it. `spare` is as in
+def show_rows(rows: Iterable[Row], columns: Mapping[str, Cell], optional: Sequence[str] = ()) -> None:
+    """Print a table with a line for each row. `columns` says for each heading what is below it. `optional` is as in
     `show_table`."""
     cells = list(columns.values())
     table = [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in cells] for row in rows]
-    show_table(list(columns), table, spare)
+    show_table(list(columns), table, optional)
 
 
-def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], spare: Sequence[str] = ()) -> None:
+def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: Sequence[str] = ()) -> None:
     """Print a table on standard output. Each row has as many cells as there are columns.
 
-    `spare` names the columns that are left out on a narrow terminal, the least important first. In a pipe, programs
+    `optional` names the columns that are left out on a narrow terminal, the least important first. In a pipe, programs
     always get all columns.
     """
     cells = [[clean(cell) for cell in row] for row in rows]
-    if sys.stdout.isatty() and len(cells) <= _DRAWN:
+    if sys.stdout.isatty() and len(cells) <= _MAX_WRAPPED_ROWS:
         width = get_terminal_size().columns
-        _draw(*_fitting(columns, cells, spare, width), width)
+        _draw(*_fitting(columns, cells, optional, width), width)
         return
     lines = [list(columns), *([cell or "-" for cell in row] for row in cells)]
     widths = [max(len(line[index]) for line in lines) for index in range(len(columns))]
-    form = "  ".join(f"{{:{width}}}" for width in widths)
-    head, *rest = (form.format(*line).rstrip() for line in lines)
+    template = "  ".join(f"{{:{width}}}" for width in widths)
+    head, *rest = (template.format(*line).rstrip() for line in lines)
     # A single write prints thousands of lines at once.
-    click.echo("\n".join([click.style(head, bold=True) if colourful() else head, *rest]))
+    click.echo("\n".join([click.style(head, bold=True) if uses_colour() else head, *rest]))
 
 
 def show_fields(fields: Iterable[tuple[str, str]]) -> None:
@@ -126,17 +138,17 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
     lines = [(f"{label}:", clean(value)) for label, value in fields]
     width = max((len(label) for label, _ in lines), default=0)
     for label, value in lines:
-        shown = painted(value, _STATES[value]) if value in _STATES else value
+        shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
         click.echo(f"{label.ljust(width)} {shown}".rstrip())
 
 
 def _fitting(
-    columns: Sequence[str], cells: list[list[str]], spare: Sequence[str], width: int
+    columns: Sequence[str], cells: list[list[str]], optional: Sequence[str], width: int
 ) -> tuple[list[str], list[list[str]]]:
     """The columns that fit into `width` characters, with gaps of `_GAP` characters."""
     kept = list(range(len(columns)))
     widths = [max(len(row[index]) for row in [list(columns), *cells]) for index in kept]
-    for name in spare:
+    for name in optional:
         if sum(widths[index] + _GAP for index in kept) - _GAP <= width:
             break
         kept = [index for index in kept if columns[index] != name]
@@ -147,9 +159,9 @@ def _unbroken(columns: Sequence[str], cells: list[list[str]], width: int) -> lis
     """For each column, whether its cells are never wrapped. This is the case for addresses, and for other columns of
     single words if the table fits when the rest is wrapped between words."""
     texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
-    least = sum(max(len(word) for text in each for word in text.split() or [""]) + _GAP for each in texts) - _GAP
+    min_width = sum(max(len(word) for text in each for word in text.split() or [""]) + _GAP for each in texts) - _GAP
     return [
-        column == WHOLE or (least <= width and not any(" " in text for text in each))
+        column == UNBROKEN_COLUMN or (min_width <= width and not any(" " in text for text in each))
         for column, each in zip(columns, texts, strict=True)
     ]
 
@@ -165,5 +177,5 @@ def _draw(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
         table.add_column(column, overflow="fold", no_wrap=unbroken)
     for row in cells:
         # rich would interpret markup in plain strings, but not in a `Text`.
-        table.add_row(*(Text(cell, style=_STATES.get(cell, "")) for cell in row))
+        table.add_row(*(Text(cell, style=_STATE_COLOURS.get(cell, "")) for cell in row))
     Console(width=width).print(table)

@@ -23,12 +23,12 @@ MAX_TOKEN = 32 * 1024
 """The most characters of a token. A request to the daemon has room for them."""
 MAX_PASTED = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""
-NEXT_LINE = 2.0
+NEXT_LINE_TIMEOUT = 2.0
 """seconds to wait for the next line of pasted text."""
-LEFTOVERS = 0.1
+LEFTOVER_TIMEOUT = 0.1
 """seconds without input after which the pasted text is complete."""
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
-_ENDS, _ERASES = b"\x04", b"\x15"
+_CONTROL_D, _CONTROL_U = b"\x04", b"\x15"
 """Control-D ends the input, and Control-U deletes it."""
 
 
@@ -42,34 +42,29 @@ def read_token(source: str | None) -> str:
     if source is None:
         if not sys.stdin.isatty():
             raise click.UsageError("no token: give the file that contains it, or - for standard input")
-        data = _typed()
+        data = _prompt()
     elif source == "-":
         data = sys.stdin.buffer.read(MAX_PASTED + 1)
     else:
         data = _read_file(source)
     token = bare_token(decode(data))
+    hint = "give only the text that `smeg-cli invite` printed"
     if len(token) > MAX_TOKEN:
-        raise LocalError(
-            "token-unreadable", "this is too long to be a token", "give only the text that `smeg-cli invite` printed"
-        )
+        raise LocalError("token-unreadable", "this is too long to be a token", hint)
     if not token:
         raise LocalError("token-unreadable", "this contains no token", "give the text that `smeg-cli invite` printed")
     if not (token.isascii() and token.isprintable()):
-        raise LocalError(
-            "token-unreadable",
-            "this contains characters that are never in a token",
-            "give only the text that `smeg-cli invite` printed",
-        )
+        raise LocalError("token-unreadable", "this contains characters that are never in a token", hint)
     return token
 
 
-def _typed() -> bytes:
+def _prompt() -> bytes:
     """The text that is pasted at the terminal, in one or several lines. It is not shown, and nothing of it is left for
     the shell."""
     with _silent_terminal() as terminal:
         click.echo("Token: ", nl=False, err=True)
         try:
-            return _pasted(terminal)
+            return _read_pasted(terminal)
         finally:
             click.echo(err=True)
 
@@ -83,7 +78,7 @@ def _silent_terminal() -> Iterator[int]:
     except OSError:
         terminal = os.dup(sys.stdin.fileno())
     try:
-        usual = termios.tcgetattr(terminal)
+        saved = termios.tcgetattr(terminal)
         silent = termios.tcgetattr(terminal)
         # In line mode, a terminal would cut a long token after 4095 characters.
         silent[3] &= ~(termios.ECHO | termios.ICANON)
@@ -91,31 +86,31 @@ def _silent_terminal() -> Iterator[int]:
         try:
             yield terminal
         finally:
-            termios.tcsetattr(terminal, termios.TCSAFLUSH, usual)
+            termios.tcsetattr(terminal, termios.TCSAFLUSH, saved)
     finally:
         os.close(terminal)
 
 
-def _pasted(terminal: int) -> bytes:
+def _read_pasted(terminal: int) -> bytes:
     """Read until the token is complete, or no further line follows."""
     data = b""
     while len(data) <= MAX_PASTED:
         between_lines = data.endswith((b"\n", b"\r"))
-        if not select.select([terminal], [], [], NEXT_LINE if between_lines else None)[0]:
+        if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
             break
         piece = os.read(terminal, 4096)
-        data = (data + piece).rpartition(_ERASES)[2]
-        nothing = not data.strip() and data.endswith((b"\n", b"\r"))
-        if not piece or _ENDS in piece or nothing or _is_whole(data):
+        data = (data + piece).rpartition(_CONTROL_U)[2]
+        empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
+        if not piece or _CONTROL_D in piece or empty_line or _is_complete(data):
             break
     for _ in range(MAX_PASTED // 4096):
         # Text after the token must not reach the shell either.
-        if not select.select([terminal], [], [], LEFTOVERS)[0] or not os.read(terminal, 4096):
+        if not select.select([terminal], [], [], LEFTOVER_TIMEOUT)[0] or not os.read(terminal, 4096):
             break
-    return data.replace(_ENDS, b"")
+    return data.replace(_CONTROL_D, b"")
 
 
-def _is_whole(data: bytes) -> bool:
+def _is_complete(data: bytes) -> bool:
     token = bare_token(decode(data))
     length = token_length(token)
     return length is not None and len(token) >= length
@@ -135,8 +130,8 @@ def _read_file(source: str) -> bytes:
         hint = "type the code as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7, or name the file"
         raise LocalError("token-unreadable", message, hint) from None
     except (OSError, ValueError) as error:
-        words = error.strerror if isinstance(error, OSError) else "not a file name"
-        message = f"cannot read a token from {source}: {words}"
+        reason = error.strerror if isinstance(error, OSError) else "not a file name"
+        message = f"cannot read a token from {source}: {reason}"
         raise LocalError(
             "token-unreadable", message, "give the file that contains it, or - for standard input"
         ) from None

@@ -10,38 +10,35 @@ import click
 
 from smeg.cli.asking import Settings
 from smeg.cli.parameters import mesh_argument
-from smeg.cli.program import Ask, report, shared_options
-from smeg.cli.tables import Cell, moment, show_rows
-
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
+from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.tables import Cell, local_time, rows_of, show_rows
 
 
 @click.command()
 @mesh_argument
 @click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
-@shared_options
-@pass_settings
+@with_settings
 def list_tokens(settings: Settings, mesh: str, everything: bool) -> None:
     """List the tokens with which nodes can still join MESH.
 
     Run this on the admin that created them: other nodes know only the tokens that have been used. The token behind a
     short code is listed for an hour, because clocks may differ; the code itself works for ten minutes.
     """
-    settings.show(tokens_of(settings.ask, mesh, everything), _listed)
+    settings.show(tokens_of(settings.ask, mesh, everything), _show_tokens)
 
 
 def tokens_of(ask: Ask, mesh: str, everything: bool) -> dict[str, Any]:
     """The daemon's answer to `list-tokens`: all tokens, or only the valid ones."""
     result = ask("list-tokens", {"mesh": mesh})
-    rows = [row for row in result.get("tokens") or () if everything or row.get("state") == "valid"]
+    rows = [row for row in rows_of(result, "tokens") if everything or row.get("state") == "valid"]
     return {**result, "tokens": rows}
 
 
-def _listed(result: Mapping[str, Any]) -> None:
+def _show_tokens(result: Mapping[str, Any]) -> None:
     columns: dict[str, Cell] = {
         "TOKEN": "id",
         "STATE": "state",
-        "EXPIRES": lambda row: moment(row.get("expires")),
+        "EXPIRES": lambda row: local_time(row.get("expires")),
         "USED": lambda row: f"{len(row.get('used_by') or ())} of {row.get('uses')}",
         "BY": lambda row: ", ".join(row.get("used_by") or ()),
     }
@@ -53,8 +50,7 @@ def _listed(result: Mapping[str, Any]) -> None:
 @click.command()
 @mesh_argument
 @click.argument("token", metavar="ID")
-@shared_options
-@pass_settings
+@with_settings
 def cancel_token(settings: Settings, mesh: str, token: str) -> None:
     """Cancel the token with this ID, as `list-tokens` shows it.
 

@@ -7,29 +7,29 @@ import re
 
 _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
 _JOINED = re.compile(r"( && | \|\| )")
-_ROOTS = {
+_NEED_ROOT = {
     "apt", "chmod", "chown", "date", "firewall-cmd", "install", "ip", "ip6tables", "ip6tables-legacy", "iptables",
     "iptables-legacy", "journalctl", "mkdir", "modprobe", "mv", "nft", "rm", "ss", "sysctl", "systemctl",
     "timedatectl", "ufw",
 }  # fmt: skip
 """Programs that need root privileges for what the messages of smegmesh propose."""
-_STARTS = ("smeg-cli up", "smeg-cli service")
+_ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli service")
 """Commands that only root can run. Other commands of smeg-cli need the same privileges as this one has."""
 
 
-def typed(command: str) -> str:
+def with_sudo(command: str) -> str:
     """A command as this user has to type it. It may consist of several commands that are joined by `&&` or `||`."""
     parts = _JOINED.split(command)
     plain = [part.removeprefix("sudo ") for part in parts]
     return "".join(f"sudo {each}" if _needs_sudo(each) else each for each in plain)
 
 
-def with_typed_commands(text: str) -> str:
+def with_sudo_in_text(text: str) -> str:
     """A message with its commands as this user has to type them. The commands are in backticks, or the whole message is
     one command."""
-    if text.partition(" ")[0] in _ROOTS:
-        return typed(text)
-    return _IN_BACKTICKS.sub(lambda found: f"`{typed(found[1])}`", text)
+    if text.partition(" ")[0] in _NEED_ROOT:
+        return with_sudo(text)
+    return _IN_BACKTICKS.sub(lambda found: f"`{with_sudo(found[1])}`", text)
 
 
 def _needs_sudo(command: str) -> bool:
@@ -38,4 +38,8 @@ def _needs_sudo(command: str) -> bool:
         # sudo may not be installed.
         return False
     program = command.partition(" ")[0]
-    return program in _ROOTS or command.startswith(_STARTS) or (program == "smeg-cli" and by_sudo and is_root)
+    return (
+        program in _NEED_ROOT
+        or command.startswith(_ROOT_ONLY_COMMANDS)
+        or (program == "smeg-cli" and by_sudo and is_root)
+    )

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import grp
+import math
 import os
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -15,15 +15,25 @@ import click
 from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured
 from smeg.cli.doctor import active_firewall, closed_ports
-from smeg.cli.inviting import handed_in, invited_by, is_of_code, new_code, private_note, read_invitation
+from smeg.cli.inviting import (
+    JOIN_TIMEOUT,
+    invited_by,
+    join_arguments,
+    may_belong_to_code,
+    new_code,
+    private_address_note,
+    read_invitation,
+)
 from smeg.cli.own_clock import report_clock
-from smeg.cli.parameters import eviction, one_of
+from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
-from smeg.cli.program import UNHEALTHY, report, shared_options
-from smeg.cli.service import may_start, restarted, running, runs
-from smeg.cli.settling import settle
-from smeg.cli.tables import clean
-from smeg.cli.typed_commands import typed
+from smeg.cli.polling import poll_for
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.reaching import MAX_PINGED, ping_all
+from smeg.cli.service import check_may_start, daemon_answers, ensure_running, restart_daemon
+from smeg.cli.settling import update_config
+from smeg.cli.tables import ID_SHOWN, clean, rows_of
+from smeg.cli.typed_commands import with_sudo
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.errors import LocalError, SmegError
 from smeg.public_addresses import is_public
@@ -31,33 +41,30 @@ from smeg.public_addresses import is_public
 if TYPE_CHECKING:
     from smeg.local.codes import Code
 
-JOIN_TIMEOUT = 60.0
-"""seconds. The daemon gives up earlier, and reports the reason."""
-_MESH = "home"
+_DEFAULT_MESH = "home"
 """The default name of a new mesh."""
-_REACH_SECONDS = 30.0
-_OTHERS_SECONDS = 5.0
+_TIMEOUT = 30.0
+"""seconds to wait for the mesh to start, and again for the first answer to a ping."""
+_OTHERS_TIMEOUT = 5.0
 """seconds to wait for the other members after the first one has answered."""
-_ECHO_SECONDS, _LONGEST_ECHO = 1.0, 4.0
+_FIRST_PING_TIMEOUT, _MAX_PING_TIMEOUT = 1.0, 4.0
 """seconds to wait for an echo reply, at first and at most. Each round waits twice as long, because the connection may
 be slow."""
-_NAMES_SECONDS = 5.0
-_LOOK_EVERY = 0.1
-_DID = {"made": "This machine has created", "joined": "This machine has joined"}
-_MOST = 8
-"""The most members that are pinged."""
+_NAMES_TIMEOUT = 5.0
+_HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 
 
 @click.command()
 @click.argument("invitation", required=False, metavar="[CODE|FILE]")
-@click.option("--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {_MESH}.")
+@click.option(
+    "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {_DEFAULT_MESH}."
+)
 @click.option(
     "--name", type=name_type, metavar="NAME", help="The name of this machine in its meshes. Default: its host name."
 )
 @click.option("--role", type=one_of(["auto", "peer", "client"]),
-              help="What this machine is for the others. Default: auto, which lets them find out.")  # fmt: skip
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+              help="The role of this machine. Default: auto, a peer if others can reach it.")  # fmt: skip
+@with_settings
 def up(settings: Settings, invitation: str | None, mesh: str | None, name: str | None, role: str | None) -> int:
     """Start smeg-node, create or join a mesh, and test it.
 
@@ -69,55 +76,63 @@ def up(settings: Settings, invitation: str | None, mesh: str | None, name: str |
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
     invited = None if invitation is None else read_invitation(invitation)
-    service = _served(settings, {key: value for key, value in (("name", name), ("role", role)) if value is not None})
-    request, known = (None, None) if invited is None else _redeemed(settings, invited)
+    service = _start_daemon(
+        settings, {key: value for key, value in (("name", name), ("role", role)) if value is not None}
+    )
+    request, known = (None, None) if invited is None else _redeem(settings, invited)
     left = _leave_empty(settings, request["token"]) if request is not None else []
-    found = _joined(settings, request) if request is not None else _in_a_mesh(settings, mesh or known)
+    found = _join(settings, request) if request is not None else _find_or_create_mesh(settings, mesh or known)
     try:
-        reached, silent = _reach(settings, str(found["mesh"]["id"]), found.get("did") == "joined")
+        reached, silent = _ping_members(settings, str(found["mesh"]["id"]), found.get("did") == "joined")
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             _check_not_evicted(settings)
         raise
     _await_names(reached, str(found["mesh"]["name"]))
-    result = {**found, **service, "reached": reached, "silent": silent, **_next(settings, str(found["mesh"]["id"]))}
-    result["namesake"] = _namesake(settings)
+    result = {
+        **found,
+        **service,
+        "reached": reached,
+        "silent": silent,
+        **_next_steps(settings, str(found["mesh"]["id"])),
+    }
+    result["namesake"] = _name_conflict(settings)
     result["left"] = left
-    result["alone"] = _alone(settings, found["mesh"]["id"]) if found.get("did") == "joined" else []
-    result["viewer"] = _new_viewer()
-    settings.show(result, _view)
+    result["alone"] = _other_empty_meshes(settings, found["mesh"]["id"]) if found.get("did") == "joined" else []
+    result["viewer"] = _user_needing_sudo()
+    settings.show(result, _show_result)
     return UNHEALTHY if silent and not reached else 0
 
 
-def _redeemed(settings: Settings, invitation: str | Code) -> tuple[dict[str, str] | None, str | None]:
+def _redeem(settings: Settings, invitation: str | Code) -> tuple[dict[str, str] | None, str | None]:
     """The arguments of a request to join. If the code was used on this machine before, returns the name of the mesh
     that it led to instead."""
     try:
-        return handed_in(invitation), None
+        return join_arguments(settings.ask, invitation), None
     except LocalError as error:
         if isinstance(invitation, str) or error.problem.code not in ("code-over", "code-unanswered"):
             raise
         with suppress(SmegError):
-            for mesh in _meshes(settings, None):
-                if invited_by(invitation, settings.ask("members", {"mesh": mesh["id"]}).get("members") or []):
+            for mesh in _active_meshes(settings, None):
+                if invited_by(invitation, rows_of(settings.ask("members", {"mesh": mesh["id"]}), "members")):
                     return None, str(mesh["name"])
         raise
 
 
-def _served(settings: Settings, values: Mapping[str, str]) -> dict[str, Any]:
+def _start_daemon(settings: Settings, values: Mapping[str, str]) -> dict[str, Any]:
     """Make sure that smeg-node runs and has these values in its configuration."""
-    if not runs(settings):
-        may_start()
-        settle(values)
-        return running(settings)
-    if values and settle(values):
-        said = settings.ask("reload", {})
-        if said.get("restart"):
-            restarted(settings)
-        elif not said.get("changed"):
+    if not daemon_answers(settings):
+        check_may_start()
+        update_config(values)
+        return ensure_running(settings)
+    if values and update_config(values):
+        reloaded = settings.ask("reload", {})
+        if reloaded.get("restart"):
+            restart_daemon(settings)
+        elif not reloaded.get("changed"):
             hint = "change the setting in that file, then run `smeg-cli reload`"
             raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
-    return running(settings)
+    return ensure_running(settings)
 
 
 def _leave_empty(settings: Settings, token: str) -> list[dict[str, Any]]:
@@ -130,139 +145,131 @@ def _leave_empty(settings: Settings, token: str) -> list[dict[str, Any]]:
     from smeg.documents.tokens import read_token
 
     wanted, left = read_token(token), []
-    for mesh in settings.ask("list-meshes", {}).get("meshes") or []:
-        about = {"mesh": mesh["id"]}
+    for mesh in rows_of(settings.ask("list-meshes", {}), "meshes"):
+        reference = {"mesh": mesh["id"]}
         if mesh["id"] == wanted.mesh or mesh.get("name") != wanted.name or mesh.get("members") != 1:
             continue
-        tokens = settings.ask("list-tokens", about).get("tokens") or []
-        invited = any(each["state"] == "valid" and not is_of_code(each) for each in tokens)
-        if not invited and not settings.ask("members", about).get("statics"):
-            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask("leave-mesh", about)})
+        tokens = rows_of(settings.ask("list-tokens", reference), "tokens")
+        invited = any(each["state"] == "valid" and not may_belong_to_code(each) for each in tokens)
+        if not invited and not settings.ask("members", reference).get("statics"):
+            left.append({"id": mesh["id"], "name": mesh["name"], **settings.ask("leave-mesh", reference)})
     return left
 
 
-def _joined(settings: Settings, request: Mapping[str, str]) -> dict[str, Any]:
-    deadline = time.monotonic() + _REACH_SECONDS
-    while True:
+def _join(settings: Settings, request: Mapping[str, str]) -> dict[str, Any]:
+    for _ in poll_for(_TIMEOUT):
         try:
             answer = settings.ask("join-mesh", request, JOIN_TIMEOUT)
-            report_clock(str(request["token"]))
-            return {"did": "joined", **answer}
         except LocalError as error:
             # If this node is already in the mesh, its daemon may still be starting.
-            if error.problem.code != "mesh-not-ready" or time.monotonic() >= deadline:
+            if error.problem.code != "mesh-not-ready":
                 raise
-        time.sleep(_LOOK_EVERY)
+            not_ready = error
+        else:
+            report_clock(str(request["token"]))
+            return {"did": "joined", **answer}
+    raise not_ready
 
 
-def _in_a_mesh(settings: Settings, name: str | None) -> dict[str, Any]:
+def _find_or_create_mesh(settings: Settings, name: str | None) -> dict[str, Any]:
     """The mesh of this name, or any mesh if `name` is None. Creates one if there is none."""
-    known = _meshes(settings, name)
+    known = _active_meshes(settings, name)
     if not known:
         if name is None:
             # Someone who runs the command again after an eviction expects the old mesh, not a new one.
             _check_not_evicted(settings)
-        return {"did": "made", **settings.ask("new-mesh", {"name": name or _MESH}, JOIN_TIMEOUT)}
+        return {"did": "made", **settings.ask("new-mesh", {"name": name or _DEFAULT_MESH}, JOIN_TIMEOUT)}
     mesh = known[0]
-    about = {"name": mesh.get("name"), "id": mesh.get("id")}
-    return {"mesh": about, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}
+    reference = {"name": mesh.get("name"), "id": mesh.get("id")}
+    return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}
 
 
 def _check_not_evicted(settings: Settings) -> None:
     """Raise `LocalError` if this node was evicted from a mesh."""
-    if why := eviction(settings):
+    if why := eviction_message(settings):
         hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
         raise LocalError("evicted", why, hint)
 
 
-def _meshes(settings: Settings, name: str | None) -> list[dict[str, Any]]:
-    """The meshes of this name, or all. Waits until the first of them is active, because the daemon may still be
-    starting."""
-    deadline = time.monotonic() + _REACH_SECONDS
-    while True:
-        rows = [row for row in settings.ask("list-meshes", {}).get("meshes") or [] if name in (None, row.get("name"))]
-        if not rows or rows[0].get("state") == "active" or time.monotonic() >= deadline:
-            return rows
-        time.sleep(_LOOK_EVERY)
+def _active_meshes(settings: Settings, name: str | None) -> list[dict[str, Any]]:
+    """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
+    for _ in poll_for(_TIMEOUT):
+        rows = [row for row in rows_of(settings.ask("list-meshes", {}), "meshes") if name in (None, row.get("name"))]
+        if not rows or rows[0].get("state") == "active":
+            break
+    return rows
 
 
-def _alone(settings: Settings, joined: str) -> list[str]:
+def _other_empty_meshes(settings: Settings, joined: str) -> list[str]:
     """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
     code by mistake."""
-    rows = settings.ask("list-meshes", {}).get("meshes") or []
+    rows = rows_of(settings.ask("list-meshes", {}), "meshes")
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
 
-def _namesake(settings: Settings) -> str:
+def _name_conflict(settings: Settings) -> str:
     """The note from `status` if another member has the same name as this machine. New machines often share a default
     name."""
-    notes = settings.ask("status", {}).get("notes") or []
+    notes = rows_of(settings.ask("status", {}), "notes")
     return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
 
 
-def _reach(settings: Settings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
+def _ping_members(settings: Settings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
     """Ping some members. Returns the names of those that answer, and of those that do not."""
-    # Slow to import.
-    from concurrent.futures import ThreadPoolExecutor
-
-    deadline = time.monotonic() + _REACH_SECONDS
     reached: list[str] = []
-    patience = _ECHO_SECONDS
-    while True:
-        others = _others(settings, mesh)
+    timeout, others_deadline = _FIRST_PING_TIMEOUT, math.inf
+    for _ in poll_for(_TIMEOUT):
+        others = _other_members(settings, mesh)
         if not others and not others_exist:
             return [], []
-        silent = {name: address for name, address in others.items() if name not in reached}
-        with ThreadPoolExecutor(_MOST) as pool:
-            answered = list(pool.map(partial(_answers, seconds=patience), silent.values()))
-        patience = min(2 * patience, _LONGEST_ECHO)
-        reached += [name for name, answer in zip(silent, answered, strict=True) if answer]
+        reached += ping_all({name: address for name, address in others.items() if name not in reached}, timeout)
+        timeout = min(2 * timeout, _MAX_PING_TIMEOUT)
         if reached:
             # The paths to the other members may take longer to set up.
-            deadline = min(deadline, time.monotonic() + _OTHERS_SECONDS)
-        if (reached and len(reached) >= len(others)) or time.monotonic() >= deadline:
-            return reached, [name for name in others if name not in reached]
-        time.sleep(_LOOK_EVERY)
+            others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
+            if len(reached) >= len(others) or time.monotonic() >= others_deadline:
+                break
+    return reached, [name for name in others if name not in reached]
 
 
 def _await_names(members: list[str], mesh: str) -> None:
     """Wait until this host can resolve the names of these members, if smeg-node is configured to provide that."""
     config = configured(None)
     names = {f"{name}.{mesh}.{config.dns_zone}" for name in members}
-    deadline = time.monotonic() + _NAMES_SECONDS
-    while names and time.monotonic() < deadline:
+    for _ in poll_for(_NAMES_TIMEOUT):
         if config.hosts_file:
             with suppress(FileNotFoundError), open(config.hosts_file, errors="replace") as file:
                 names -= set(file.read().split())
         elif config.dns_address and config.dns_resolved:
-            names = {name for name in names if not _is_known(name)}
+            names = {name for name in names if not _resolves(name)}
         else:
             return
-        time.sleep(_LOOK_EVERY)
+        if not names:
+            return
 
 
-def _is_known(name: str) -> bool:
+def _resolves(name: str) -> bool:
     # Slow to import.
     from smeg.edges.system.underlay import resolve
 
     with suppress(LocalError):
-        return bool(resolve(name, 1, _ECHO_SECONDS))
+        return bool(resolve(name, 1, _FIRST_PING_TIMEOUT))
     return False
 
 
-def _next(settings: Settings, mesh: str) -> dict[str, Any]:
+def _next_steps(settings: Settings, mesh: str) -> dict[str, Any]:
     """The command for the next machine if this node may invite, a note about it, and commands that open the
     firewall."""
     try:
         code = new_code(settings.ask, mesh, {}, settings.socket)
     except LocalError as error:
-        closed = closed_ports(settings.ask) if _is_public() else []
+        closed = closed_ports(settings.ask) if _has_public_address() else []
         return {"next": "", "note": "" if error.problem.code == "not-an-admin" else str(error), "closed": closed}
     closed = closed_ports(settings.ask, (code.inner or code.place).port)
-    return {"next": f"smeg-cli up {code}", "note": private_note(settings.ask, code), "closed": closed}
+    return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
 
 
-def _is_public() -> bool:
+def _has_public_address() -> bool:
     """Whether machines on the internet may be able to connect to this one. Only the first address counts: home networks
     often have public IPv6 addresses behind a router that blocks connections."""
     # Slow to import.
@@ -271,15 +278,15 @@ def _is_public() -> bool:
     return any(map(is_public, local_addresses()[:1]))
 
 
-def _others(settings: Settings, mesh: str) -> dict[str, str]:
+def _other_members(settings: Settings, mesh: str) -> dict[str, str]:
     """The addresses of other members by name. Only live members are included, if there are any."""
-    rows = [row for row in settings.ask("members", {"mesh": mesh}).get("members") or [] if row.get("self") is not True]
+    rows = [row for row in rows_of(settings.ask("members", {"mesh": mesh}), "members") if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]
-    return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:_MOST]}
+    return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:MAX_PINGED]}
 
 
-def _new_viewer() -> str:
-    """The user who has run this with sudo, if `status` still needs that. Otherwise empty."""
+def _user_needing_sudo() -> str:
+    """The user who ran this with sudo, unless that user has read-only access already. Otherwise empty."""
     user = os.environ.get("SUDO_USER", "") if os.geteuid() == 0 else ""
     with suppress(KeyError):
         if user in grp.getgrnam(VIEWERS).gr_mem:
@@ -287,16 +294,10 @@ def _new_viewer() -> str:
     return "" if user == "root" else user
 
 
-def _answers(address: str, seconds: float) -> bool:
-    from smeg.edges.system.echo import echoes
-
-    return echoes(address, seconds) is not None
-
-
-def _view(result: Mapping[str, Any]) -> None:
+def _show_result(result: Mapping[str, Any]) -> None:
     mesh = str(result["mesh"]["name"])
-    what = "This machine is in" if result.get("already") else _DID[result["did"]]
-    click.echo(clean(f"{what} the mesh {mesh}. Its address is {result.get('address')}"))
+    headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
+    click.echo(clean(f"{headline} the mesh {mesh}. Its address is {result.get('address')}"))
     if result["reached"]:
         click.echo(clean(f"{', '.join(result['reached'])} answered."))
     if result["silent"]:
@@ -307,25 +308,27 @@ def _view(result: Mapping[str, Any]) -> None:
         keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""
         report("hint", clean(f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}"))
     for mesh_id in result["alone"]:
-        leave = f"smeg-cli leave-mesh {mesh_id[:12]}"
+        leave = f"smeg-cli leave-mesh {mesh_id[:ID_SHOWN]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
     if not result["at_boot"]:
         report("hint", "smeg-node will not start at boot on this machine: run this command again after every boot")
     if result["closed"]:
-        commands = "\n".join(f"    {typed(command)}" for command in result["closed"])
-        firewall, kept = active_firewall(result["closed"])
+        commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
+        firewall, how_to_persist = active_firewall(result["closed"])
         click.echo(f"\n{firewall} is active on this machine. To let the others in:\n\n{commands}")
-        if kept:
-            report("hint", kept)
+        if how_to_persist:
+            report("hint", how_to_persist)
     if result["next"]:
-        click.echo(f"\nOn the next machine, within ten minutes:\n\n    {typed(result['next'])}\n")
-        click.echo(f"`{typed('smeg-cli invite --code')}` creates a code for one more.")
+        click.echo(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
+        click.echo(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
     if user := result["viewer"]:
         report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
     if result.get("did") == "made":
-        click.echo("If this machine should join another one's mesh instead, type the command that `up` prints there.")
+        click.echo(
+            "If this machine should join an existing mesh instead, run the command that `up` prints on a member."
+        )
     if result["note"]:
         report("hint", result["note"])
     elif not result["next"]:
-        click.echo(f"To add another machine, run `{typed('smeg-cli invite --code')}` on an admin's machine.")
+        click.echo(f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine.")
         click.echo("`smeg-cli admin list` shows the admins.")

@@ -10,16 +10,25 @@ from math import isfinite
 
 import click
 
-from smeg.cli.tables import Cell, Row, cell_text, clean, moment, rows_of, show_fields, show_rows, tell
-
-ID_SHOWN = 12
-"""The characters of an id that are shown. The daemon accepts any unique prefix of an id."""
-_RUNNING = "running"
+from smeg.cli.tables import (
+    ID_SHOWN,
+    Cell,
+    Row,
+    cell_text,
+    clean,
+    local_time,
+    names_of,
+    object_of,
+    rows_of,
+    show_fields,
+    show_rows,
+    tell,
+)
 
 
 def made_mesh(result: Row) -> None:
-    mesh = _row(result, "mesh")
-    show_fields([*((name, cell_text(mesh, name)) for name in ("name", "id")), *_these(result, "address", "interface")])
+    mesh = object_of(result, "mesh")
+    show_fields([*((name, cell_text(mesh, name)) for name in ("name", "id")), *_fields(result, "address", "interface")])
 
 
 def meshes(result: Row) -> None:
@@ -38,33 +47,37 @@ def meshes(result: Row) -> None:
 def members(result: Row) -> None:
     rows = sorted(rows_of(result, "members"), key=lambda row: cell_text(row, "name"))
     if rows:
-        named = any(row.get("alias") for row in rows)
-        show_rows(rows, {title: cell for title, cell in _MEMBER.items() if named or title != "ALIAS"}, _OPTIONAL)
+        has_aliases = any(row.get("alias") for row in rows)
+        show_rows(
+            rows,
+            {title: cell for title, cell in _MEMBER_COLUMNS.items() if has_aliases or title != "ALIAS"},
+            _OPTIONAL_COLUMNS,
+        )
     else:
         click.echo("no members", err=True)
     if remarks := [clean(remark) for remark in _remarks(rows)]:
         click.echo("\n" + "\n".join(remarks))
     if statics := rows_of(result, "statics"):
         click.echo()
-        show_rows(statics, _DEVICE, _OPTIONAL)
+        show_rows(statics, _DEVICE_COLUMNS, _OPTIONAL_COLUMNS)
 
 
 def _remarks(rows: Sequence[Row]) -> Iterator[str]:
     """Remarks on members, for values that are too rare for a column."""
-    found = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
-    for reason in sorted({cell_text(row, "role_reason") for row in found}):
-        names = ", ".join(cell_text(row, "name") for row in found if cell_text(row, "role_reason") == reason)
+    clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
+    for reason in sorted({cell_text(row, "role_reason") for row in clients}):
+        names = names_of(row for row in clients if cell_text(row, "role_reason") == reason)
         yield f"client because {reason}: {names}"
     for row in rows:
         if row.get("former_address"):
-            until = moment(row.get("former_until"))
+            until = local_time(row.get("former_until"))
             yield f"{cell_text(row, 'name')} is also at its former address until {until}: {row['former_address']}"
 
 
 def _admitted_by(row: Row) -> str:
     """The name of the member that admitted this one."""
-    host = row.get("admitted_by")
-    return cell_text(host, "name") if isinstance(host, Mapping) else ""
+    admitter = row.get("admitted_by")
+    return cell_text(admitter, "name") if isinstance(admitter, Mapping) else ""
 
 
 def _key_age(row: Row) -> str:
@@ -79,21 +92,21 @@ def _path(row: Row) -> str:
     path = row.get("path")
     if path is None:
         # Older daemons only report the peers through which a client is reached.
-        return _names(row)
+        return _via(row)
     if path == "self" or (path == "direct" and "handshake_age" in row and row["handshake_age"] is None):
         # Without a handshake, it is not known yet whether the tunnel works.
         return ""
-    took, loss = row.get("round_trip_ms"), row.get("loss")
-    words = [str(path), str(row.get("relay") or "")]
-    words += [f"{took:.3g} ms"] if isinstance(took, int | float) else []
-    words += [f"{loss:.0%} lost"] if isinstance(loss, int | float) and loss >= 0.01 else []
-    return " ".join(word for word in words if word)
+    round_trip, loss = row.get("round_trip_ms"), row.get("loss")
+    parts = [str(path), str(row.get("relay") or "")]
+    parts += [f"{round_trip:.3g} ms"] if isinstance(round_trip, int | float) else []
+    parts += [f"{loss:.0%} lost"] if isinstance(loss, int | float) and loss >= 0.01 else []
+    return " ".join(word for word in parts if word)
 
 
 def plan(result: Row) -> None:
     fields = ("interface", "public_key", "listen_port", "mtu")
     described = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
-    show_fields([*described, *_these(result, "addresses", "routes")])
+    show_fields([*described, *_fields(result, "addresses", "routes")])
     click.echo()
     columns: dict[str, Cell] = {
         "NAME": "name",
@@ -150,10 +163,10 @@ def why(result: Row) -> None:
         click.echo(f"not reached: {clean(cell_text(result, 'problem'))}")
     if result.get("path"):
         click.echo()
-        _path_in_words(result)
+        _show_path_details(result)
 
 
-def _path_in_words(result: Row) -> None:
+def _show_path_details(result: Row) -> None:
     """Print the path to a member, and the endpoints that were tried."""
     age, size = result.get("path_age", result.get("silent")), result.get("packet_size")
     fields = {
@@ -181,13 +194,14 @@ def _preshared(row: Row) -> str:
 
 def status(result: Row) -> None:
     healthy = "healthy" if result.get("healthy") is True else "not healthy"
+    gossip, dns = object_of(result, "gossip"), object_of(result, "names")
     show_fields(
         [
             ("state", healthy),
-            *_these(result, "name", "node", "version"),
+            *_fields(result, "name", "node", "version"),
             ("uptime", _duration(result.get("uptime"))),
-            *(("gossip", _gossip(gossip)) for gossip in [_row(result, "gossip")] if gossip),
-            *(("names", _served(names)) for names in [_row(result, "names")] if names),
+            *([("gossip", _gossip(gossip))] if gossip else []),
+            *([("names", _dns(dns))] if dns else []),
             *(("role", _role(row)) for row in rows_of(result, "meshes") if row.get("role_reason")),
         ]
     )
@@ -207,12 +221,12 @@ def status(result: Row) -> None:
             "ALIVE": "alive",
             "STATE": "state",
         }
-        via: dict[str, Cell] = {"VIA": _names} if any(row.get("via") for row in rows) else {}
+        via: dict[str, Cell] = {"VIA": _via} if any(row.get("via") for row in rows) else {}
         show_rows(rows, {**columns, **via}, ("ID", "INTERFACE"))
-    troubled = [row for row in rows_of(result, "actors") if row.get("state") != _RUNNING or row.get("last_error")]
-    if troubled:
+    failing = [row for row in rows_of(result, "actors") if row.get("state") != "running" or row.get("last_error")]
+    if failing:
         click.echo()
-        show_rows(troubled, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
+        show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
 
 
 def _role(mesh: Row) -> str:
@@ -227,22 +241,17 @@ def _gossip(gossip: Row) -> str:
     return f"port {cell_text(gossip, 'port')}, {count} connection{'s' * (count != '1')}"
 
 
-def _served(names: Row) -> str:
+def _dns(names: Row) -> str:
     at = cell_text(names, "served") if names.get("served") else "no address"
     parts = f"at {at}, {cell_text(names, 'queries')} queries"
     return f"{parts}, {names['dropped']} dropped" if names.get("dropped") else parts
 
 
-def _these(result: Row, *names: str) -> list[tuple[str, str]]:
+def _fields(result: Row, *names: str) -> list[tuple[str, str]]:
     return [(name, cell_text(result, name)) for name in names]
 
 
-def _row(result: Row, name: str) -> Row:
-    value = result.get(name)
-    return value if isinstance(value, dict) else {}
-
-
-def _names(row: Row) -> str:
+def _via(row: Row) -> str:
     return " ".join(cell_text(each, "name") for each in rows_of(row, "via"))
 
 
@@ -289,7 +298,7 @@ def size(value: object) -> str:
     return f"{number:.0f} {unit}" if unit == "B" else f"{number:.1f} {unit}"
 
 
-_MEMBER: Mapping[str, Cell] = {
+_MEMBER_COLUMNS: Mapping[str, Cell] = {
     "NAME": "name",
     "ALIAS": "alias",
     "NODE": _id("node"),
@@ -305,7 +314,7 @@ _MEMBER: Mapping[str, Cell] = {
     "ADMITTED BY": _admitted_by,
     "PRESHARED KEY": _key_age,
 }
-_DEVICE: Mapping[str, Cell] = {
+_DEVICE_COLUMNS: Mapping[str, Cell] = {
     "DEVICE": "name",
     "ADDRESS": "address",
     "STATE": "state",
@@ -314,5 +323,16 @@ _DEVICE: Mapping[str, Cell] = {
     "RECEIVED": _size("received"),
     "SENT": _size("sent"),
 }
-_OPTIONAL = ("PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "HANDSHAKE", "ROLE", "ALIAS", "")
+_OPTIONAL_COLUMNS = (
+    "PRESHARED KEY",
+    "ADMITTED BY",
+    "SENT",
+    "RECEIVED",
+    "NODE",
+    "ENDPOINTS",
+    "HANDSHAKE",
+    "ROLE",
+    "ALIAS",
+    "",
+)
 """The columns that a narrow terminal can do without, the least important first."""

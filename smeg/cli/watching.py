@@ -16,11 +16,11 @@ import orjson
 
 from smeg.cli.asking import Settings, write_yaml
 from smeg.cli.parameters import MESH, Whole, seconds
-from smeg.cli.program import report, shared_options
-from smeg.cli.tables import clean, painted
+from smeg.cli.program import report, with_settings
+from smeg.cli.tables import clean, coloured, rows_of
 from smeg.errors import LocalError
 
-_AWAY = ("daemon-not-running", "daemon-stopped", "daemon-stopping")
+_DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping")
 _COLOURS = {
     "joined": "green", "back": "green", "solved": "green", "mesh-works": "green", "pruned": "red", "evicted": "red",
     "problem": "red", "daemon-down": "yellow", "quarantined": "yellow", "left": "yellow", "leader": "blue",
@@ -35,38 +35,36 @@ _COLOURS = {
 @click.option(
     "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to ask for new events."
 )
-@shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@with_settings
 def watch(settings: Settings, mesh: str | None, last: int, count: int | None, every: float) -> None:
     """Show events as they happen, until you press Ctrl-C.
 
     An event is a member that joined, left, was evicted, failed or came back, a new leader, a changed route, or a
     problem. With --json, each event is one line of JSON.
     """
-    asked: dict[str, Any] = {"mesh": mesh, "last": last}
-    shown, away = 0, False
+    arguments: dict[str, Any] = {"mesh": mesh, "last": last}
+    shown, was_gone = 0, False
     while True:
         try:
-            answer = settings.ask("events", asked)
+            answer = settings.ask("events", arguments)
         except LocalError as error:
             # Wait only for a daemon that has answered before.
-            if error.problem.code not in _AWAY or "since" not in asked:
+            if error.problem.code not in _DAEMON_GONE or "since" not in arguments:
                 raise
-            if not away:
+            if not was_gone:
                 report("away", "smeg-node is not running; waiting for it")
-            away = True
+            was_gone = True
             time.sleep(every)
             continue
-        away = False
+        was_gone = False
         if answer.get("missed"):
             report("missed", f"{answer['missed']} older events are no longer available")
-        for event in answer.get("events") or []:
-            if isinstance(event, dict):
-                _show(settings, event)
-                shown += 1
-                if shown == count:
-                    return
-        asked = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
+        for event in rows_of(answer, "events"):
+            _show(settings, event)
+            shown += 1
+            if shown == count:
+                return
+        arguments = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
         time.sleep(every)
 
 
@@ -77,9 +75,11 @@ def _show(settings: Settings, event: Mapping[str, Any]) -> None:
         case "yaml":
             write_yaml([event])
         case _:
-            said = event.get("time")
-            at = time.strftime("%H:%M:%S", time.localtime(said)) if isinstance(said, int) else "-"
+            timestamp = event.get("time")
+            at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
             kind = str(event.get("kind", "-"))
             words = [str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name)]
-            click.echo(f"{at}  {painted(clean(kind.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean('  '.join(words))}")
+            click.echo(
+                f"{at}  {coloured(clean(kind.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean('  '.join(words))}"
+            )
     sys.stdout.flush()

@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
-from smeg.cli.reaching import pinged
+from smeg.cli.reaching import parse_ping_summary
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 
@@ -144,4 +144,4 @@ def test_who_is_not_reached_is_not_pinged(daemon: CannedDaemon) -> None:
 @settings(deadline=None)
 @given(st.text())
 def test_whatever_ping_says_is_read_or_left(said: str) -> None:
-    assert pinged(said)["sent"] >= 0
+    assert parse_ping_summary(said)["sent"] >= 0

@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from starlette.datastructures import Headers
 
-from smeg.api.guard import MAX_BODY, WRONG_BURST, Rules, judge, judge_body
+from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, check_body, check_request
 from smeg.api.main import known_hosts, local_names
 from smeg.api.rates import Bucket
 from smeg.api.serving import MAX_CONNECTIONS
@@ -27,7 +27,9 @@ from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.nodes import PATIENCE
 
 TOKEN = "t" * 43
-RULES = Rules(known_hosts("127.0.0.1", 51880, ("mesh.example",)), Secret(TOKEN.encode()), local_names("127.0.0.1"))
+RULES = AccessPolicy(
+    known_hosts("127.0.0.1", 51880, ("mesh.example",)), Secret(TOKEN.encode()), local_names("127.0.0.1")
+)
 GOOD = [("host", "localhost:51880"), ("authorization", f"Bearer {TOKEN}")]
 PATH = "/api/v2/meshes"
 NOBODY = 65534
@@ -35,7 +37,7 @@ NOBODY = 65534
 
 def verdict(headers: list[tuple[str, str]], path: str = PATH) -> str:
     raw = [(name.encode(), value.encode("latin-1")) for name, value in headers]
-    refused = judge(RULES, "GET", path, Headers(raw=raw))
+    refused = check_request(RULES, "GET", path, Headers(raw=raw))
     return refused.problem.code if refused is not None else "passes"
 
 
@@ -104,7 +106,7 @@ def test_no_other_text_is_the_token(text: str) -> None:
 
 def test_only_json_of_a_bounded_size_is_read() -> None:
     def said(kind: str, size: int) -> int:
-        refused = judge_body("POST", Headers({"content-type": kind} if kind else {}), size)
+        refused = check_body("POST", Headers({"content-type": kind} if kind else {}), size)
         return refused.status if refused is not None else 200
 
     assert said("application/json", MAX_BODY) == 200
@@ -191,8 +193,10 @@ def test_there_is_no_preflight_that_could_succeed(api: Service) -> None:
 
 def test_who_guesses_tokens_is_slowed_down_and_who_has_it_is_not(tmp_path: Path, daemon: CannedDaemon) -> None:
     with api_service(tmp_path, daemon.path) as api:
-        statuses = [api.send("GET", PATH, headers={"Authorization": "Bearer guess"})[0] for _ in range(WRONG_BURST * 3)]
-        assert statuses[:WRONG_BURST] == [401] * WRONG_BURST
+        statuses = [
+            api.send("GET", PATH, headers={"Authorization": "Bearer guess"})[0] for _ in range(REJECTED_BURST * 3)
+        ]
+        assert statuses[:REJECTED_BURST] == [401] * REJECTED_BURST
         assert 429 in statuses
         assert api.get(PATH) == {"meshes": []}
 

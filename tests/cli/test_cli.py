@@ -126,7 +126,7 @@ def test_a_user_who_cannot_start_the_daemon_gets_no_configuration(
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.setattr("os.geteuid", lambda: 1000)
-    monkeypatch.setattr("smeg.cli.up.runs", lambda _: False)
+    monkeypatch.setattr("smeg.cli.up.daemon_answers", lambda _: False)
     result = CliRunner().invoke(main, ["up"])
     assert (result.exit_code, list(tmp_path.iterdir())) == (1, [])
     assert "sudo smeg-cli up" in result.stderr
@@ -238,8 +238,9 @@ def test_the_words_of_other_programs_lead_to_what_is_meant(word: str, meant: str
 def test_the_documentation_lists_exactly_the_commands() -> None:
     document = (ROOT / "docs" / "command-line.md").read_text()
     table = document.split("| Command |")[1].split("\n\n")[0]
+    in_help = [name for _, names in main.in_sections(main.commands) for name in names]
     # Some commands have a row for each way to use them.
-    assert list(dict.fromkeys(re.findall(r"^\| `([a-z0-9-]+)", table, re.MULTILINE))) == list(main.commands)
+    assert list(dict.fromkeys(re.findall(r"^\| `([a-z0-9-]+)", table, re.MULTILINE))) == in_help
 
 
 @pytest.mark.parametrize("typed", ["members x", "members x --json", "bogus", "join-mesh /nonexistent/token", "watch"])

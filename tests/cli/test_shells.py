@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from smeg.cli.main import main
 from smeg.cli.manual import manual_page
+from smeg.cli.sections import Sections
 from smeg.cli.shells import SHELLS
 from tests.canned_daemon import CannedDaemon
 
@@ -79,7 +80,7 @@ def test_the_manual_has_every_command_and_every_option() -> None:
 @settings(deadline=None)
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1, max_size=40))
 def test_no_help_is_taken_for_a_command_of_roff(words: str) -> None:
-    group = click.Group(commands={"x": click.Command("x", help=words)}, help=words)
+    group = Sections(commands={"x": click.Command("x", help=words)}, help=words)
     for line in manual_page(group, "p").splitlines():
         if line.startswith("."):
             assert line.split(" ")[0] in (".TH", ".SH", ".SS", ".PP", ".TP", ".B")

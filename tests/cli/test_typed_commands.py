@@ -7,7 +7,7 @@ import os
 import pytest
 
 from smeg.cli.doctor import active_firewall
-from smeg.cli.typed_commands import with_typed_commands
+from smeg.cli.typed_commands import with_sudo_in_text
 
 ROOT, USER = 0, 1000
 FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
@@ -41,7 +41,7 @@ def test_sudo_stands_where_this_user_needs_it(
     monkeypatch.delenv("SUDO_USER", raising=False)
     if by_sudo:
         monkeypatch.setenv("SUDO_USER", "ada")
-    assert with_typed_commands(text) == shown
+    assert with_sudo_in_text(text) == shown
 
 
 def test_a_firewall_is_called_as_people_know_it_and_rules_that_do_not_last_are_no_surprise() -> None:
