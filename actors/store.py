@@ -76,12 +76,15 @@ class StoreActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         self._disk = self._open_disk()
         loaded = self._disk.load()
-        return [loaded, *self._keys_here()]
+        return [loaded, *self._report_keys_only_here()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.SaveMesh(mesh, ticket, forget_root):
-                return [*self._save(mesh.id, ticket, lambda: self._save_mesh(mesh, forget_root)), *self._keys_here()]
+                return [
+                    *self._save(mesh.id, ticket, lambda: self._save_mesh(mesh, forget_root)),
+                    *self._report_keys_only_here(),
+                ]
             case m.SaveOwn(mesh_id, documents, ticket):
                 return self._save(mesh_id, ticket, lambda: self.disk.save_documents(mesh_id, documents))
             case m.Learned():
@@ -95,7 +98,7 @@ class StoreActor(Actor):
             case m.LoadMesh(mesh_id):
                 return self._load(mesh_id)
             case m.ForgetMesh(mesh_id, ended):
-                return [*self._forget(mesh_id, ended), *self._keys_here()]
+                return [*self._forget(mesh_id, ended), *self._report_keys_only_here()]
             case m.TakeBackup(ticket):
                 return self._back_up(ticket)
             case m.NoteBackup(ticket, meshes):
@@ -162,8 +165,8 @@ class StoreActor(Actor):
         try:
             # The backup should also have the documents that were learned last.
             list(self._write_learned(self.runtime.now()))
-            alone = sorted(self.disk.only_here())
-            return [m.Reply(ticket, {"archive": str(self.disk.take_backup()), "meshes": alone})]
+            only_here = sorted(self.disk.only_here())
+            return [m.Reply(ticket, {"archive": str(self.disk.take_backup()), "meshes": only_here})]
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
 
@@ -172,9 +175,9 @@ class StoreActor(Actor):
             note()
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
-        return [m.Reply(ticket, {}), *self._keys_here()]
+        return [m.Reply(ticket, {}), *self._report_keys_only_here()]
 
-    def _keys_here(self) -> Iterable[Message]:
+    def _report_keys_only_here(self) -> Iterable[Message]:
         """Report which keys exist only on this node, if that has changed."""
         try:
             found = self.disk.only_here(), self.disk.roots_only_here()

@@ -13,17 +13,17 @@ from smeg.documents.keys import from_base64
 
 DAY = 24 * 3600
 """seconds."""
-MOST_SEEN = 4
+MAX_NAMED_UP = 4
 """members that are up and that a node names."""
-MOST_NAMED = 12
+MAX_NAMED = 12
 """members that a node names in all, including those between them that are off."""
-BEGINNING = 8
+KEY_PREFIX_BYTES = 8
 """bytes of a node's key that stand for it."""
 MAX_DAY = 2**16 - 1
 """A day in the year 2149. Only a wrong clock shows a later one."""
 _DAYS = struct.Struct(">HH")
-_NAMED = struct.Struct(f">{BEGINNING}sH")
-MAX_PACKED = _DAYS.size + MOST_NAMED * _NAMED.size
+_NAMED = struct.Struct(f">{KEY_PREFIX_BYTES}sH")
+MAX_PACKED = _DAYS.size + MAX_NAMED * _NAMED.size
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +34,11 @@ class Attendance:
     """The day since which the node has never been off for long."""
     seen: dict[bytes, int] = field(default_factory=dict)
     """The members that come next after the node in the order of keys: beginning of the key → day on which the node last
-    saw it. `MOST_SEEN` of them are up. If there are fewer, the node names itself last. Empty if the node does not
+    saw it. `MAX_NAMED_UP` of them are up. If there are fewer, the node names itself last. Empty if the node does not
     say."""
 
     def packed(self) -> bytes:
-        seen = (_NAMED.pack(begins, min(day, MAX_DAY)) for begins, day in self.seen.items())
+        seen = (_NAMED.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())
         return _DAYS.pack(min(self.day, MAX_DAY), min(self.since, MAX_DAY)) + b"".join(seen)
 
 

@@ -35,7 +35,7 @@ LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 """A label of a host name (RFC 1123, 2.1), in lower case."""
 _SERVICE = re.compile(r"(?=[a-z0-9-]{1,15}\Z)(?=.*[a-z])[a-z0-9]+(?:-[a-z0-9]+)*")
 """A service name of RFC 6335, 5.1, in lower case."""
-_SINCE_LONG = re.compile("[\U0001f1e6-\U0001f1ff\U0001f300-\U0001f64f\U0001f680-\U0001f6c5\U0001f900-\U0001f9ff]")
+_OLD_EMOJI = re.compile("[\U0001f1e6-\U0001f1ff\U0001f300-\U0001f64f\U0001f680-\U0001f6c5\U0001f900-\U0001f9ff]")
 """Emoji of Unicode 14 and before, which all releases know."""
 _ATTRIBUTE = re.compile(r"[\x20-\x3c\x3e-\x7e]+(?:=.*)?")
 """`key` or `key=value` (RFC 6763, 6.4)."""
@@ -93,10 +93,10 @@ class Card:
             raise ValueError(f"the description has {size} bytes; the limit is {MAX_DESCRIPTION}")
         if not shows(self.description):
             raise ValueError(f"the description {odd(legible(self.description))}")
-        places = [service.place for service in self.services]
-        if len(places) > MAX_SERVICES:
-            raise ValueError(f"{len(places)} services; the limit is {MAX_SERVICES}")
-        if places != sorted(set(places)):
+        keys = [service.place for service in self.services]
+        if len(keys) > MAX_SERVICES:
+            raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
+        if keys != sorted(set(keys)):
             raise ValueError("the services are not different ones, in order")
         if len(orjson.dumps(self.fields())) > MAX_CARD:
             raise ValueError(f"alias, description and services have more than {MAX_CARD} bytes in all")
@@ -109,12 +109,12 @@ class Card:
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out, and so are the defaults of services."""
         plain = _plain(self.description)
-        said = {
+        texts = {
             "alias": self.alias,
             "description": plain,
             "text": self.description if plain != self.description else "",
         }
-        found: dict[str, Any] = {name: text for name, text in said.items() if text}
+        found: dict[str, Any] = {name: text for name, text in texts.items() if text}
         if self.services:
             found["services"] = [
                 {
@@ -141,7 +141,7 @@ def _plain(description: str) -> str:
     return "".join(
         letter
         for letter in legible(description)
-        if letter.isprintable() and (ucd_3_2_0.category(letter) != "Cn" or _SINCE_LONG.match(letter))
+        if letter.isprintable() and (ucd_3_2_0.category(letter) != "Cn" or _OLD_EMOJI.match(letter))
     )
 
 

@@ -14,7 +14,7 @@ WIREGUARD_PORT = 51820
 """The WireGuard port of a member whose configuration names no other."""
 
 
-def gossip_places(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+def gossip_endpoints(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The endpoints at which to dial the gossip port of a member. If its short code was answered at `found`, the
     endpoints at that host come first."""
     if found is None:

@@ -18,8 +18,8 @@ from smeg.documents.keys import FROM_URL, KEY_BYTES, SIGNATURE_BYTES, base64
 _VALUE = re.compile(rb'"([A-Za-z0-9_-]{42}[AEIMQUYcgkosw048])"')
 """32 bytes in base64. The last letter has two unused bits."""
 _HOLE = b'"\0"'
-_PLACE = re.compile(rb'"([\0-\x08])"')
-"""The place of a value: a hole, or the number of a known value. JSON never contains these bytes unescaped."""
+_PLACEHOLDER = re.compile(rb'"([\0-\x08])"')
+"""Stands for a value: a hole, or the number of a known value. JSON never contains these bytes unescaped."""
 MAX_KNOWN = 8
 _END = b"\0\0"
 _WINDOW = -10
@@ -35,7 +35,7 @@ def pack(documents: Iterable[bytes], mesh: str, known: tuple[bytes, ...] = ()) -
     fixed: list[bytes] = []
     rest: list[bytes] = []
 
-    def stand_in(found: re.Match[bytes]) -> bytes:
+    def placeholder(found: re.Match[bytes]) -> bytes:
         value = a2b_base64(found[1].translate(FROM_URL) + b"=")
         number = numbers.get(value)
         if number is None:
@@ -44,10 +44,10 @@ def pack(documents: Iterable[bytes], mesh: str, known: tuple[bytes, ...] = ()) -
 
     for raw in documents:
         fixed.append(raw[:SIGNATURE_BYTES])
-        rest.append(_VALUE.sub(stand_in, raw[SIGNATURE_BYTES:]))
-    squeezer = zlib.compressobj(6, zlib.DEFLATED, _WINDOW, 4, zlib.Z_DEFAULT_STRATEGY, _usual(mesh))
-    squeezed = squeezer.compress(_END.join(rest)) + squeezer.flush()
-    return len(squeezed).to_bytes(2, "big") + squeezed + b"".join(fixed)
+        rest.append(_VALUE.sub(placeholder, raw[SIGNATURE_BYTES:]))
+    compressor = zlib.compressobj(6, zlib.DEFLATED, _WINDOW, 4, zlib.Z_DEFAULT_STRATEGY, _dictionary(mesh))
+    compressed = compressor.compress(_END.join(rest)) + compressor.flush()
+    return len(compressed).to_bytes(2, "big") + compressed + b"".join(fixed)
 
 
 @lru_cache(maxsize=64)
@@ -55,12 +55,12 @@ def unpack(packed: bytes, mesh: str, known: tuple[bytes, ...] = ()) -> tuple[byt
     """Inverse of `pack`. The last results are remembered, because a new document is mostly needed several times in a
     row."""
     at = 2 + int.from_bytes(packed[:2], "big")
-    rest = zlib.decompressobj(_WINDOW, _usual(mesh)).decompress(packed[2:at]).split(_END)
+    rest = zlib.decompressobj(_WINDOW, _dictionary(mesh)).decompress(packed[2:at]).split(_END)
     documents: list[bytes] = []
     for body in rest:
         whole = [packed[at : at + SIGNATURE_BYTES]]
         at += SIGNATURE_BYTES
-        text, *pieces = _PLACE.split(body)
+        text, *pieces = _PLACEHOLDER.split(body)
         whole.append(text)
         for number, text in zip(pieces[::2], pieces[1::2], strict=True):
             if number == b"\0":
@@ -74,7 +74,7 @@ def unpack(packed: bytes, mesh: str, known: tuple[bytes, ...] = ()) -> tuple[byt
 
 
 @lru_cache(maxsize=64)
-def _usual(mesh: str) -> bytes:
+def _dictionary(mesh: str) -> bytes:
     """The dictionary for the compression: a typical record, and a typical node certificate with its countersignature,
     as this project writes them. The known values are numbered in the order of the fields."""
     return (

@@ -13,7 +13,7 @@ from smeg.decoding import straight
 HEAD = "smeg1."
 OVERHEAD = 8
 """bytes before the content: its length and its checksum."""
-_UNSEEN = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
+_INVISIBLE = re.compile("\x1b\\[[0-9;?]*[A-Za-z~]|[\xad\u200b-\u200f\u2060\ufeff]")
 """Escape sequences that terminals put around pasted text, and characters without a width."""
 _DASHES = str.maketrans(dict.fromkeys("\u2010\u2011\u2012\u2212", "-") | dict.fromkeys("\u2013\u2014", "--"))
 """Dashes that word processors write in place of one or two hyphens."""
@@ -24,7 +24,7 @@ _ANY_HEAD = re.compile(r"smeg[0-9]+\.")
 
 def typed(text: str) -> str:
     """`text` with the quotes and hyphens of a keyboard, and without invisible characters."""
-    return straight(_UNSEEN.sub("", text)).translate(_DASHES)
+    return straight(_INVISIBLE.sub("", text)).translate(_DASHES)
 
 
 def bare_token(text: str) -> str:

@@ -37,7 +37,7 @@ MAX_ADMITTED = 4000
 MAX_REASON = 16
 """bytes of the reason why a node is a client."""
 MAX_PARTS = 16
-"""lists of confirmed members that an admin keeps, and documents of one ruling."""
+"""lists of confirmed members that an admin keeps, and documents of one admin change."""
 PREFIX_BYTES = 8
 """bytes of a node's key that stand for it in the list of an evict."""
 NOBODY = NodeKey(b"")
@@ -78,7 +78,7 @@ class Record:
     namesakes: tuple[NodeKey, ...] = ()
     """Members that had the name of this node before. The name leads to them."""
     attendance: bytes = b""
-    """The members that the node saw lately, packed: see `attendance.Attendance`. Empty in records of releases 1 and
+    """The members that the node saw recently, packed: see `attendance.Attendance`. Empty in records of releases 1 and
     2."""
     relays: bool = True
     """Whether the node can pass on encrypted packets between other members. It needs the capability NET_RAW for
@@ -127,13 +127,13 @@ class Standing:
     """Hash of the admin certificate at the head of the chain."""
     invite: bytes | None
     """Hash of the invite; None when an admin issued the certificate itself."""
-    above: Standing | None = field(default=None, repr=False, compare=False)
+    parent: Standing | None = field(default=None, repr=False, compare=False)
     """The standing under which the countersigner signed; None when an admin issued the certificate itself."""
     packed: bytes = field(default=b"", repr=False, compare=False)
     """The node certificate and the countersignature, packed by the certificate store."""
-    came_by: bytes | None = None
+    original_invite: bytes | None = None
     """If an admin has renewed the certificate: hash of the invite by which the node came in."""
-    host: NodeKey | None = None
+    original_countersigner: NodeKey | None = None
     """If an admin has renewed the certificate: the peer that let the node in."""
     former: FormerKey | None = None
     """The former WireGuard key, if the node has replaced it."""
@@ -153,19 +153,19 @@ class Standing:
     @property
     def countersigner(self) -> NodeKey | None:
         """The peer that let the node in; None if an admin's key did."""
-        return self.host if self.above is None else self.above.node
+        return self.original_countersigner if self.parent is None else self.parent.node
 
     @property
     def entrance(self) -> bytes | None:
         """Hash of the invite that the node has used."""
-        return self.invite or self.came_by
+        return self.invite or self.original_invite
 
-    def line(self) -> Iterator[Standing]:
+    def with_ancestors(self) -> Iterator[Standing]:
         """This standing, then those on which it rests, up to one that comes directly from an admin."""
         at: Standing | None = self
         while at is not None:
             yield at
-            at = at.above
+            at = at.parent
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,18 +176,18 @@ class Member:
     record: Record
     standing: Standing
     address: IPv6Address
-    steps_back: bool = False
+    acts_as_client: bool = False
     """Whether the mesh treats the node as a client because its record says that it is one. `Members` decides this."""
 
     @property
     def role(self) -> Role:
-        return Role.CLIENT if self.steps_back else self.standing.role
+        return Role.CLIENT if self.acts_as_client else self.standing.role
 
     @property
     def places(self) -> tuple[Endpoint, ...]:
         """The endpoints of its WireGuard interface. Empty if the mesh treats it as a client, whatever its record
         names."""
-        return () if self.steps_back else self.record.wireguard
+        return () if self.acts_as_client else self.record.wireguard
 
 
 @dataclass(frozen=True, slots=True)
@@ -280,7 +280,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
     )
 
 
-def unite(record: Record, standing: Standing) -> None:
+def deduplicate(record: Record, standing: Standing) -> None:
     """Let a record share the key and the hash that its standing holds. They are equal, and with thousands of members
     the copies add up."""
     assert (record.node, record.credential) == (standing.node, standing.credential)

@@ -4,12 +4,12 @@
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
 | `Eviction` | An admin evicts a node. | that of the node |
-| `LastingEviction` | The same, and no later eviction replaces it. | `evicted_at` |
-| `InviteEnd` | Nobody can join with an invitation any more. | `evicted_at` |
-| `AdminRuling` | A node becomes an admin, or is one no longer. | `place_of` |
-| `Confirmation` | These members stay, whatever others do with their invitations. | `confirmed_at` |
-| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `evicted_at` |
-| a list of the history | These entries belong to the history of the mesh. | `listed_at` |
+| `LastingEviction` | The same, and no later eviction replaces it. | `lasting_eviction_key` |
+| `InviteEnd` | Nobody can join with an invitation any more. | `lasting_eviction_key` |
+| `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
+| `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
+| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_eviction_key` |
+| a list of the history | These entries belong to the history of the mesh. | `history_list_key` |
 
 Release 1 knows the first two. To it, the others evict nodes that do not exist: it keeps them and passes them on. A list
 of the history has the type `Eviction`, because only its key tells what it is.
@@ -17,7 +17,7 @@ of the history has the type `Eviction`, because only its key tells what it is.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from hashlib import blake2b
@@ -106,10 +106,10 @@ class Eviction(Remove):
     @property
     def order(self) -> tuple[int, int, bytes]:
         # Nothing else that an admin may sign under such a key can replace the document that belongs there.
-        owns_key = isinstance(self, AdminRuling) or self.lasts
+        owns_key = isinstance(self, AdminChange) or self.lasts
         return self.serial + owns_key * (MAX_SERIAL + 1), 0, bytes(255 - octet for octet in self.hash)
 
-    def place(self, signer: bytes) -> NodeKey:
+    def expected_key(self, signer: bytes) -> NodeKey:
         """The key under which it has to be kept. `signer` is the key of the admin that signed it."""
         return self.node
 
@@ -129,8 +129,8 @@ class Eviction(Remove):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LastingEviction(Eviction):
-    def place(self, signer: bytes) -> NodeKey:
-        return evicted_at(self.evicted, self.invite, signer)
+    def expected_key(self, signer: bytes) -> NodeKey:
+        return lasting_eviction_key(self.evicted, self.invite, signer)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -149,7 +149,7 @@ class SettingPart(LastingEviction):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AdminRuling(Eviction):
+class AdminChange(Eviction):
     """`admitted` has the first 8 bytes of the hashes of documents by a removed admin that stay valid."""
 
     admin: bytes = field(repr=False)
@@ -158,7 +158,7 @@ class AdminRuling(Eviction):
     """Whether it appoints the admin. Otherwise it removes the admin."""
     part: int
     parts: int
-    """The number of this document, from 0 on, and how many documents the ruling has. They count only together."""
+    """The number of this document, from 0 on, and how many documents the admin change has. They count only together."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,8 +168,13 @@ class Confirmation(Eviction):
     part: int
     """The number of this list, from 1 on."""
 
-    def place(self, signer: bytes) -> NodeKey:
-        return confirmed_at(signer, self.part)
+    def expected_key(self, signer: bytes) -> NodeKey:
+        return confirmation_key(signer, self.part)
+
+
+def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
+    """The first bytes of these keys, by which an eviction lists the nodes that stay."""
+    return frozenset(node[:PREFIX_BYTES] for node in nodes)
 
 
 def seal_leave(mesh: str, node: NodeKey, serial: int, counter: int, seed: Secret, at: int = 0) -> Document:
@@ -245,7 +250,7 @@ def _read_eviction(common: dict[str, Any], fields: Fields) -> Eviction:
     part, parts = fields.integer("part", 0, MAX_PARTS - 1, 0), fields.integer("parts", 1, MAX_PARTS, 1)
     confirms = fields.integer("confirms", 0, MAX_PARTS, 0)
     if admin:
-        return AdminRuling(**common, admin=admin, appoints=appoints, part=part, parts=parts)
+        return AdminChange(**common, admin=admin, appoints=appoints, part=part, parts=parts)
     if confirms:
         return Confirmation(**common, part=confirms)
     if evicted == node:
@@ -255,7 +260,7 @@ def _read_eviction(common: dict[str, Any], fields: Fields) -> Eviction:
     except RemoteError:
         # Release 2 does not know these fields and accepts the document. Members must agree.
         setting, value = "", b""
-    if setting and evicted == set_at(setting, common["serial"], part):
+    if setting and evicted == setting_key(setting, common["serial"], part):
         return SettingPart(**common, setting=setting, value=value, part=part, parts=parts)
     return InviteEnd(**common) if invite and evicted == cancelled_at(invite) else LastingEviction(**common)
 
@@ -263,7 +268,7 @@ def _read_eviction(common: dict[str, Any], fields: Fields) -> Eviction:
 # Keys of nodes that do not exist. Release 1 accepts them. Anybody can compute their secret keys, which are of no use.
 
 
-def evicted_at(node: NodeKey, invite: bytes, by: bytes) -> NodeKey:
+def lasting_eviction_key(node: NodeKey, invite: bytes, by: bytes) -> NodeKey:
     """The key under which an admin keeps a lasting eviction. `invite` is the hash of the one by which the node had come
     in, or empty."""
     return _key("smeg-evict", node + by + invite)
@@ -274,24 +279,24 @@ def cancelled_at(invite: bytes) -> NodeKey:
     return _key("smeg-cancel", invite)
 
 
-def set_at(setting: str, version: int, part: int) -> NodeKey:
+def setting_key(setting: str, version: int, part: int) -> NodeKey:
     """The node that a part of a setting evicts. Each version leaves the parts of the one before in place."""
     return _key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
-def confirmed_at(by: bytes, part: int) -> NodeKey:
+def confirmation_key(by: bytes, part: int) -> NodeKey:
     """The key under which an admin keeps a list of confirmed members."""
     return _key("smeg-confirm", by + bytes([part]))
 
 
-def listed_at(by: bytes, part: int) -> NodeKey:
+def history_list_key(by: bytes, part: int) -> NodeKey:
     """The key under which an admin keeps a list of entries of the history."""
     return _key("smeg-history", by + bytes([part]))
 
 
-def place_of(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key under which a ruling is kept. There is one for each pair of admins, so no admin can replace what another
-    has said."""
+def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
+    """The key under which an admin change is kept. There is one for each pair of admins, so no admin can replace what
+    another has said."""
     return _key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 

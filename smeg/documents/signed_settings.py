@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret, node_key
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.removes import Eviction, SettingPart, evicted_at, seal_evict, set_at
+from smeg.documents.removes import Eviction, SettingPart, lasting_eviction_key, seal_evict, setting_key
 from smeg.documents.signing import Document, encode
 
 PART = 5400
@@ -43,11 +43,11 @@ def seal_setting(
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):
-        about = set_at(name, version, part)
+        about = setting_key(name, version, part)
         more = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
-        place = evicted_at(about, b"", node_key(seed))
+        key = lasting_eviction_key(about, b"", node_key(seed))
         more["evicted"] = encode(about)
-        documents.append(seal_evict(mesh, place, version, by, seed, frozenset(), "", more=more))
+        documents.append(seal_evict(mesh, key, version, by, seed, frozenset(), "", more=more))
     return documents
 
 

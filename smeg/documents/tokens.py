@@ -18,7 +18,7 @@ import orjson
 from smeg.documents.addresses import mesh_id
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, read_certificate
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, parse_endpoint
-from smeg.documents.found_at import gossip_places
+from smeg.documents.found_at import gossip_endpoints
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.pasted_tokens import HEAD, OVERHEAD, bare_token, token_length
 from smeg.documents.signing import Document, read
@@ -47,7 +47,7 @@ class Contact:
     @property
     def places(self) -> tuple[Endpoint, ...]:
         """The endpoints at which to dial the member, the most promising first."""
-        return gossip_places(self.found, self.endpoints)
+        return gossip_endpoints(self.found, self.endpoints)
 
 
 @dataclass(frozen=True, slots=True)

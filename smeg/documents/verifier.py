@@ -43,12 +43,12 @@ class Verifier:
         key = document_hash(raw)
         found = self._read.get(key)
         if found is None:
-            found = self._read[key] = _state(*parse(raw))
-            self._bytes += _room(found)
+            found = self._read[key] = _parse_statement(*parse(raw))
+            self._bytes += _size_of(found)
             # The bytes are limited, too. Nothing is verified yet, and anybody may have sent these documents.
             while self._bytes > self._bound_bytes or len(self._read) > self._bound:
                 _, oldest = self._read.popitem(last=False)
-                self._bytes -= _room(oldest)
+                self._bytes -= _size_of(oldest)
         return found
 
     def signed(self, statement: Statement, key: bytes) -> bool:
@@ -63,7 +63,7 @@ class Verifier:
         return known
 
 
-def _state(document: Document, fields: Fields) -> Statement:
+def _parse_statement(document: Document, fields: Fields) -> Statement:
     match document.kind:
         case Kind.RECORD:
             return read_record(document, fields)
@@ -75,7 +75,7 @@ def _state(document: Document, fields: Fields) -> Statement:
             return read_certificate(document, fields)
 
 
-def _room(statement: Statement) -> int:
+def _size_of(statement: Statement) -> int:
     """bytes that the document of a statement takes here."""
     match statement:
         case Record():

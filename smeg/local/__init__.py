@@ -1,8 +1,19 @@
-"""This node's own part in a mesh: joining, its record, what it advertises, inviting, evicting, leaving.
+"""This node's own part in a mesh. `core` passes each message to the file for that behaviour, and `requests` has the
+table of commands.
 
-`core` is a state machine over the states in `progress`: waiting for the interface, joining, saving, active, leaving,
-over. `joining` gets this node admitted, `publishing` decides what it publishes, and `requests` answers its user. What
-this node publishes is saved first and sent afterwards, so its counter never goes back (`saving`).
+| Behaviour | Files |
+|---|---|
+| join; find the mesh again | `joining`, `contacts`; short codes: `codes`, `code_words`, `code_exchange` |
+| leave | `parting` |
+| be a peer or a client | `own_role`, `reachability`, `dial_backs`; a client's relay: `relay` |
+| get a new certificate, or a new key | `own_certificate`, `rekeying`; the admin's side: `renewing` |
+| describe this node | `card_requests`, `advertisements`, `presence_reports`, `discovery` |
+| serve devices without a daemon | `vouching`, `static_clients` |
+| notice an end, or a copy of the state | `standing`, `restored`, `second_daemon` |
+| as an admin, decide who is in | `invitations`, `evicting`, `confirming`, `granting`, `tagging` |
+| as an admin, run the mesh | `admins`, `root_key`, `mesh_rules`, `ipv4_setting`, `listing` |
 
-Start with `core.py`, then `record.py`, the only writer of this node's record.
+These files are shared: `progress` has the states, `neighbours` the other members, `authority` an admin's keys, and
+`settings` the configuration. `record` and `annexes` write this node's documents, and `publishing` decides when.
+`saving` has them on disk before they are sent, and `remembered` reads them after a start.
 """

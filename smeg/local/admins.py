@@ -7,7 +7,6 @@ renewed it.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from math import inf
 from typing import Any
@@ -15,40 +14,25 @@ from typing import Any
 from smeg import messages as m
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
-from smeg.documents.removes import AdminRuling
-from smeg.documents.rulings import seal_end, seal_ruling
-from smeg.documents.verifier import Verifier
+from smeg.documents.removes import AdminChange
+from smeg.documents.rulings import seal_admin_change, seal_admin_removal
 from smeg.errors import LocalError
 from smeg.local.authority import LIFETIME, Authority, whole
 from smeg.local.neighbours import Neighbours
 
 COMMANDS = frozenset({"admin-list", "admin-add", "admin-remove"})
-MOST_STANDING = MAX_PARTS * MAX_ADMITTED
+MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
 Signed = tuple[tuple[bytes, ...], dict[str, Any]]
 """The documents to publish, and the answer."""
 
 
 class Admins:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(
-        self,
-        mesh: str,
-        own: NodeKey,
-        neighbours: Neighbours,
-        authority: Authority,
-        verifier: Verifier,
-        wall: Callable[[], int],
-    ) -> None:
-        self._mesh = mesh
-        self._own = own
-        self._neighbours = neighbours
+    def __init__(self, directory: Neighbours, authority: Authority) -> None:
+        self._directory = directory
         self._authority = authority
-        self._verifier = verifier
-        self._wall = wall
 
     def handle(self, request: m.Request) -> Signed:
         """Carry out a request of `COMMANDS`. Raises `LocalError`."""
@@ -58,12 +42,12 @@ class Admins:
                 return self._add(node)
             case "admin-remove":
                 return self._remove(node, whole(request.arguments, "undo", 0, 0, LIFETIME))
-        return (), {"mesh": self._mesh, "admins": self._listed(), "root": self._authority.has_root()}
+        return (), {"mesh": self._authority.mesh, "admins": self._rows(), "root": self._authority.has_root()}
 
-    def _listed(self) -> list[dict[str, Any]]:
+    def _rows(self) -> list[dict[str, Any]]:
         """All admins. The one that has been an admin for longest comes first."""
         rows = []
-        newest = {admin.key: admin for admin in self._neighbours.admins}
+        newest = {admin.key: admin for admin in self._directory.admins}
         for admin in newest.values():
             holder = self.holder(admin)
             rows.append(
@@ -73,107 +57,114 @@ class Admins:
                     "key": node_id(admin.key),
                     "since": admin.serial,
                     "expires": admin.grant.expires,
-                    "self": holder is not None and holder.key == self._own,
+                    "self": holder is not None and holder.key == self._directory.own,
                 }
             )
         return rows
 
     def holder(self, admin: AdminCertificate) -> Member | None:
         """The member that holds the key of this admin; None if no member does."""
-        everybody = self._neighbours.everybody()
+        everybody = self._directory.everybody()
         if admin.key in everybody:
             return everybody[admin.key]
-        made = self._certificates(admin)
-        standings = ((member, member.standing) for member in everybody.values())
-        found = [member for member, at in standings if at.countersigner is None and at.serial == admin.serial]
+        own_certificates = self._certificate_hashes(admin)
+        found = [
+            member
+            for member in everybody.values()
+            if member.standing.countersigner is None and member.standing.serial == admin.serial
+        ]
         # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
         # precedence.
-        found = [member for member in found if member.standing.admin in made] or found
+        found = [member for member in found if member.standing.admin in own_certificates] or found
         return found[0] if len(found) == 1 else None
 
     def holders(self) -> list[NodeKey]:
         """The nodes that are admins. The one that has been an admin for longest comes first."""
-        found = (self.holder(admin) for admin in self._neighbours.admins)
+        found = (self.holder(admin) for admin in self._directory.admins)
         return list(dict.fromkeys(holder.key for holder in found if holder is not None))
 
     def founder(self) -> NodeKey | None:
         """The node that created the mesh, if it is still an admin and a member. Its admin key differs from its identity
         key, which is true of no other admin."""
-        holders = ((admin, self.holder(admin)) for admin in self._neighbours.admins)
+        holders = ((admin, self.holder(admin)) for admin in self._directory.admins)
         return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)
 
-    def first(self) -> NodeKey | None:
+    def first_up(self) -> NodeKey | None:
         """The first of `holders` whose daemon is up. It does the work that only one admin has to do."""
-        return next((node for node in self.holders() if self._neighbours.is_up(node)), None)
+        return next((node for node in self.holders() if self._directory.is_up(node)), None)
 
     def _add(self, text: str) -> Signed:
         """Make a member an admin. Raises `LocalError`."""
         by, root = self._authority.root()
-        target = self._neighbours.find_any(text)
+        target = self._directory.find_any(text)
         answer = {"admin": target.record.name, "node": node_id(target.key)}
-        if any(holder is not None and holder.key == target.key for holder in map(self.holder, self._neighbours.admins)):
+        if any(holder is not None and holder.key == target.key for holder in map(self.holder, self._directory.admins)):
             return (), {**answer, "already": True}
-        # If the member was an admin before, rulings have ended its earlier certificates. The new one needs a higher
-        # serial.
-        ended = [ruling.serial + 1 for ruling in self._rulings() if self._is_about(ruling, target)]
-        serial, expires = max([self._wall(), *ended]), self._wall() + LIFETIME
-        made = self._verifier.read(new_admin(root, target.key, serial, Grant(Role.PEER, EVERYWHERE, True, expires)).raw)
-        assert isinstance(made, AdminCertificate)
-        ruling = seal_ruling(self._mesh, made, by.document, root, appoints=True)
-        return (by.document.raw, ruling.raw), answer
+        # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a
+        # higher serial.
+        ended = [change.serial + 1 for change in self._admin_changes() if self._is_about(change, target)]
+        serial, expires = max([self._authority.wall(), *ended]), self._authority.wall() + LIFETIME
+        certificate = self._authority.verifier.read(
+            new_admin(root, target.key, serial, Grant(Role.PEER, EVERYWHERE, True, expires)).raw
+        )
+        assert isinstance(certificate, AdminCertificate)
+        change = seal_admin_change(self._authority.mesh, certificate, by.document, root, appoints=True)
+        return (by.document.raw, change.raw), answer
 
-    def renewed(self) -> list[tuple[bytes, ...]]:
-        """Documents that renew the certificates of admins after half of their time. Raises `LocalError`."""
+    def renew_certificates(self) -> list[tuple[bytes, ...]]:
+        """Documents that renew the certificates of admins after half of their time. Only the root key can sign them."""
+        if not self._authority.has_root():
+            return []
         by, root = self._authority.root()
-        newest = {admin.key: admin for admin in self._neighbours.admins}
-        wall = self._wall()
+        newest = {admin.key: admin for admin in self._directory.admins}
+        wall = self._authority.wall()
         found: list[tuple[bytes, ...]] = []
         for admin in newest.values():
             if 2 * (admin.grant.expires - wall) < LIFETIME:
                 grant = replace(admin.grant, expires=wall + LIFETIME)
                 # The serial says since when a node has been an admin, so it stays the same.
-                made = self._verifier.read(new_admin(root, admin.key, admin.serial, grant).raw)
-                assert isinstance(made, AdminCertificate)
-                ruling = seal_ruling(self._mesh, made, by.document, root, wall, appoints=True)
-                found.append((by.document.raw, ruling.raw))
+                certificate = self._authority.verifier.read(new_admin(root, admin.key, admin.serial, grant).raw)
+                assert isinstance(certificate, AdminCertificate)
+                change = seal_admin_change(self._authority.mesh, certificate, by.document, root, wall, appoints=True)
+                found.append((by.document.raw, change.raw))
         return found
 
-    def _rulings(self) -> list[AdminRuling]:
-        return [evict for evict in self._neighbours.evicts.values() if isinstance(evict, AdminRuling)]
+    def _admin_changes(self) -> list[AdminChange]:
+        return [evict for evict in self._directory.evicts.values() if isinstance(evict, AdminChange)]
 
-    def _is_about(self, ruling: AdminRuling, target: Member) -> bool:
-        about = self._verifier.read(ruling.admin)
+    def _is_about(self, change: AdminChange, target: Member) -> bool:
+        about = self._authority.verifier.read(change.admin)
         return isinstance(about, AdminCertificate) and about.key == target.key
 
     def _remove(self, text: str, undo: int) -> Signed:
         """Remove an admin, and void what it has signed in the last `undo` seconds. Raises `LocalError`."""
         admin = self._find(text)
-        if all(other.key == admin.key for other in self._neighbours.admins):
+        if all(other.key == admin.key for other in self._directory.admins):
             hint = "make another member an admin first: `smeg-cli admin add`"
             raise LocalError("last-admin", f"{text} is the only admin", hint)
         holder = self.holder(admin)
         answer = {"removed": holder.record.name if holder is not None else "", "key": node_id(admin.key)}
-        return self._end(admin, undo), answer
+        return self._sign_removal(admin, undo), answer
 
-    def ending(self, member: Member) -> tuple[bytes, ...]:
+    def remove_if_admin(self, member: Member) -> tuple[bytes, ...]:
         """The documents that remove the admin on a node that is being evicted. Empty if the node is no admin, or if its
         admin key is the one that signs here."""
-        found = [admin for admin in self._neighbours.admins if self.holder(admin) == member]
+        found = [admin for admin in self._directory.admins if self.holder(admin) == member]
         by, _ = self._signer()
-        return tuple(raw for admin in found if admin.key != by.key for raw in self._end(admin, 0))
+        return tuple(raw for admin in found if admin.key != by.key for raw in self._sign_removal(admin, 0))
 
     def _find(self, text: str) -> AdminCertificate:
         """The newest certificate of an admin, found by its node or by the beginning of its key's id."""
-        admins = self._neighbours.admins[::-1]
+        admins = self._directory.admins[::-1]
         named = [admin for admin in admins if len(text) >= 4 and node_id(admin.key).startswith(text)]
         if not named:
-            target = self._neighbours.find_any(text)
+            target = self._directory.find_any(text)
             named = [admin for admin in admins if self.holder(admin) == target]
         if not named:
             raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
         return named[0]
 
-    def _signer(self) -> tuple[AdminCertificate, Any]:
+    def _signer(self) -> tuple[AdminCertificate, Secret]:
         """The root key if it is on this node, because no admin can contest what it signs. Otherwise this node's admin
         key."""
         try:
@@ -181,43 +172,52 @@ class Admins:
         except LocalError:
             return self._authority.admin()
 
-    def _end(self, admin: AdminCertificate, undo: int) -> tuple[bytes, ...]:
+    def _sign_removal(self, admin: AdminCertificate, undo: int) -> tuple[bytes, ...]:
+        """The documents that remove an admin. They list which of the admin's own documents stay valid."""
         by, seed = self._signer()
-        stands = self._signed_by(admin, self._wall() - undo if undo else None)
-        own = self._neighbours.everybody().get(self._own)
+        still_valid = self._documents_in_use(admin, self._authority.wall() - undo if undo else None)
+        own = self._directory.everybody().get(self._directory.own)
         if own is not None and any(
-            standing.admin in self._certificates(admin)
-            and (standing.invite or standing.certificate)[:PREFIX_BYTES] not in stands
-            for standing in own.standing.line()
+            standing.admin in self._certificate_hashes(admin)
+            and (standing.invite or standing.certificate)[:PREFIX_BYTES] not in still_valid
+            for standing in own.standing.with_ancestors()
         ):
             raise LocalError(
                 "undo-self", "this would remove this node from the mesh, too", "undo less, and evict the other nodes"
             )
-        if len(stands) > MOST_STANDING:
-            message = f"this admin has signed {len(stands)} documents that are in use, and the limit is {MOST_STANDING}"
+        if len(still_valid) > MAX_STILL_VALID:
+            count = len(still_valid)
+            message = f"this admin has signed {count} documents that are in use, and the limit is {MAX_STILL_VALID}"
             hint = "undo what it did lately (`smeg-cli admin remove --undo`), or make a new mesh"
             raise LocalError("too-many-admitted", message, hint)
-        rulings = seal_end(self._mesh, admin, by.document, seed, self._wall(), stands)
-        return by.document.raw, *(ruling.raw for ruling in rulings)
+        changes = seal_admin_removal(
+            self._authority.mesh, admin, by.document, seed, self._authority.wall(), still_valid
+        )
+        return by.document.raw, *(change.raw for change in changes)
 
-    def _certificates(self, admin: AdminCertificate) -> frozenset[bytes]:
+    def _certificate_hashes(self, admin: AdminCertificate) -> frozenset[bytes]:
         """The hashes of all certificates that this admin's key ever had. The end of the newest one ends the earlier
         ones, too."""
-        ever = *self._neighbours.admins, *map(self._verifier.read, {ruling.admin for ruling in self._rulings()})
+        all_certificates = (
+            *self._directory.admins,
+            *map(self._authority.verifier.read, {change.admin for change in self._admin_changes()}),
+        )
         return frozenset(
-            each.document.hash for each in ever if isinstance(each, AdminCertificate) and each.key == admin.key
+            each.document.hash
+            for each in all_certificates
+            if isinstance(each, AdminCertificate) and each.key == admin.key
         )
 
-    def _signed_by(self, admin: AdminCertificate, until: int | None) -> frozenset[bytes]:
+    def _documents_in_use(self, admin: AdminCertificate, until: int | None) -> frozenset[bytes]:
         """The prefixes of the hashes of all documents that this admin has signed and that are in use. With `until`,
         only of those that were in use at that time."""
-        certificates = self._certificates(admin)
+        certificates = self._certificate_hashes(admin)
         limit = inf if until is None else until
         found = {
             (standing.invite or standing.certificate)[:PREFIX_BYTES]
-            for member in self._neighbours.everybody().values()
-            for standing in member.standing.line()
+            for member in self._directory.everybody().values()
+            for standing in member.standing.with_ancestors()
             if standing.admin in certificates and standing.serial <= limit
         }
-        evicts = [each for each in self._neighbours.evicts.values() if each.by in certificates and each.at <= limit]
+        evicts = [each for each in self._directory.evicts.values() if each.by in certificates and each.at <= limit]
         return frozenset(found | {each.hash[:PREFIX_BYTES] for each in evicts})

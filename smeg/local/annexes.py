@@ -28,65 +28,65 @@ class OwnAnnexes:
         self._mesh = mesh
         self._identity = identity
         self._record = record
-        self._held: dict[str, Annex] = {}
+        self._newest: dict[str, Annex] = {}
         """The newest annex with each label, on disk or about to be saved. Withdrawn ones are included."""
         self._refused: set[str] = set()
         self.problems: list[Problem] = []
         """Annexes that could not be written, since the caller last took this list."""
         for annex in known:
-            self._see(annex)
+            self._merge_one(annex)
 
     @property
     def empty(self) -> bool:
         """Whether no annex with contents is known here."""
-        return not any(annex.body for annex in self._held.values())
+        return not any(annex.body for annex in self._newest.values())
 
     def body(self, label: str) -> bytes:
         """The body of the annex with this label. Empty if there is none."""
-        held = self._held.get(label)
-        return held.body if held is not None else b""
+        annex = self._newest.get(label)
+        return annex.body if annex is not None else b""
 
     def see(self, annexes: Iterable[Annex]) -> bool:
         """Take in the annexes that other members know. Return whether any of them is newer than what is known here."""
         # The list makes sure that all annexes are taken in: `any` would stop at the first newer one.
-        return any([self._see(annex) for annex in annexes])
+        return any([self._merge_one(annex) for annex in annexes])
 
-    def _see(self, annex: Annex) -> bool:
-        known = self._held.get(annex.label)
+    def _merge_one(self, annex: Annex) -> bool:
+        known = self._newest.get(annex.label)
         if annex.counter < self._record.floor or (known is not None and annex.order <= known.order):
             return False
-        self._held[annex.label] = annex
-        self._record.go_on_above(annex.counter)
+        self._newest[annex.label] = annex
+        self._record.raise_counter(annex.counter)
         return True
 
     def want(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
         """The annexes to publish, in this order, so that exactly `bodies` are in effect. Empty if they are already.
         `bodies` has at most `MOST` labels."""
         assert len(bodies) <= MOST, "what there is room for was chosen before"
-        wanted = self._fitting(bodies)
-        withdrawn = {label for label, annex in self._held.items() if label not in wanted and not annex.body}
-        gone = [label for label, annex in self._held.items() if label not in wanted and annex.body]
+        wanted = self._writable(bodies)
+        withdrawn = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
+        gone = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
         documents = [self._write(label, b"") for label in sorted(gone)]
-        anew = len(withdrawn) + len(gone) > MAX_WITHDRAWN
-        if anew:
+        rewrite_all = len(withdrawn) + len(gone) > MAX_WITHDRAWN
+        if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
             # after the annexes that are written here.
             self._record.raise_floor(self._record.counter + 1)
             for label in (*withdrawn, *gone):
-                del self._held[label]
+                del self._newest[label]
         for label, body in wanted.items():
-            known = self._held.get(label)
-            if anew or known is None or known.body != body:
+            known = self._newest.get(label)
+            if rewrite_all or known is None or known.body != body:
                 documents.append(self._write(label, body))
         return tuple(documents)
 
     def _write(self, label: str, body: bytes) -> bytes:
         node, counter = self._record.standing.node, self._record.next_counter()
         document = seal_annex(self._mesh, node, label, counter, body, self._identity)
-        self._held[label] = read_annex(document)
+        self._newest[label] = read_annex(document)
         return document.raw
 
-    def _fitting(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
+    def _writable(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
         """The bodies that can be written as annexes. Each of the others is reported as a problem once."""
         wanted: dict[str, bytes] = {}
         refused: set[str] = set()
@@ -104,6 +104,6 @@ class OwnAnnexes:
 
     def _check(self, label: str, body: bytes) -> None:
         """Raise `LocalError` if this body cannot be written as an annex."""
-        known = self._held.get(label)
+        known = self._newest.get(label)
         if known is None or known.body != body:
             seal_annex(self._mesh, self._record.standing.node, label, MAX_COUNTER, body, self._identity)

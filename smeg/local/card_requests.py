@@ -1,4 +1,4 @@
-"""The commands by which a user changes a node's card, and the card that results from each."""
+"""The commands by which a user changes this node's card: its alias, its description and its services."""
 
 from __future__ import annotations
 
@@ -6,12 +6,59 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+from smeg import messages as m
+from smeg.core import Message
 from smeg.dns_labels import spelt
+from smeg.documents.addresses import node_id
 from smeg.documents.card import PROTOCOLS, Card, read_service
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
+from smeg.local.neighbours import Neighbours
+from smeg.local.publishing import Publishing
+from smeg.local.saving import Purpose, Saving
 from smeg.notation import ordinary
 
 COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
+
+
+def change(
+    directory: Neighbours, publishing: Publishing, saving: Saving, request: m.Request, now: float
+) -> list[Message]:
+    """Carry out one of `COMMANDS`, and publish the new card at once. Raises `LocalError`."""
+    if saving.is_pending(Purpose.CARD):
+        raise LocalError("busy", "another change to this node is still being saved", "try again in a moment")
+    before = saving.stored.card
+    card = revised(before, request.command, request.arguments)
+    reply = m.Reply(request.ticket, card.json())
+    if card == before:
+        return [reply]
+    if card.alias and card.alias != before.alias:
+        _check_alias_is_free(directory, card.alias)
+
+    def failed(problem: Problem, now: float) -> list[Message]:
+        publishing.writer.revert_card(before)
+        return []
+
+    record = publishing.write_card(card, now)
+    changed = replace(saving.stored, card=card)
+    return saving.save_files(Purpose.CARD, changed, now, publish=(record.raw,), reply=reply, on_failed=failed)
+
+
+def _check_alias_is_free(directory: Neighbours, alias: str) -> None:
+    """Raise `LocalError` if another member has this alias, or has it as its name: an alias takes precedence."""
+    own_name = next((member.record.name for member in directory.members() if member.key == directory.own), None)
+    for member in directory.members():
+        name = member.record.name
+        if member.key == directory.own or alias not in (member.record.card.alias, name):
+            continue
+        kind = "alias" if alias == member.record.card.alias else "name"
+        node, dead = node_id(member.key)[:12], directory.is_dead(member.key)
+        message = f"{alias} is the {kind} of {name}, {node}{', which is dead' if dead else ''}"
+        hint = "choose another alias"
+        if dead or name == own_name:
+            # After a reinstallation a host is a new node. Only an admin can confirm that the old one is gone.
+            evict = f"smeg-cli evict {directory.mesh_name} {node}"
+            hint = f"if {node} is this host before a reinstallation, run `{evict}` on the node with the admin key"
+        raise LocalError("alias-taken", message, hint)
 
 
 def revised(card: Card, command: str, arguments: Mapping[str, Any]) -> Card:

@@ -72,7 +72,7 @@ def parse_code(text: str) -> Code:
             near = get_close_matches(word, words, 1)
             meant = f" (did you mean {near[0]}?)" if near else ""
             raise LocalError("code-unreadable", f"{word!r} is not a word of a code{meant}", _HINT)
-    place, *inner = map(_place, found["place"].split(","))
+    place, *inner = map(_parse_address, found["place"].split(","))
     if len(inner) > 1:
         raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
     return Code(int(found["number"]), f"{found['first']}-{found['second']}", place, *inner)
@@ -83,7 +83,7 @@ def _bare(text: str) -> str:
     return typed(text).strip(_AROUND).lower()
 
 
-def _place(text: str) -> Endpoint:
+def _parse_address(text: str) -> Endpoint:
     bare = text.count(":") > 1 and not text.startswith("[")
     host = f"[{text}]" if bare else text
     try:
@@ -110,8 +110,8 @@ class Offers:
         self._entropy = entropy
         self._wall = wall
         self._offers: dict[int, Offer] = {}
-        self._former: deque[int] = deque(maxlen=NUMBERS - MOST)
-        """The numbers that were used lately."""
+        self._recent_numbers: deque[int] = deque(maxlen=NUMBERS - MOST)
+        """The numbers that were used recently."""
 
     def __len__(self) -> int:
         return len(self._offers)
@@ -120,9 +120,9 @@ class Offers:
         """Make a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
         if len(self._offers) >= MOST:
             raise LocalError("too-many-codes", f"there are already {MOST} valid codes", "wait until some have expired")
-        taken, second = {*self._offers, *self._former}, int(self._wall())
+        taken, second = {*self._offers, *self._recent_numbers}, int(self._wall())
         number = next(n for step in range(NUMBERS) if (n := (second + step) % NUMBERS + 1) not in taken)
-        self._former.append(number)
+        self._recent_numbers.append(number)
         one, two = self._entropy(2)
         words = f"{FIRST[one]}-{SECOND[two]}"
         self._offers[number] = Offer(words, token, ends)
@@ -163,7 +163,7 @@ def best_place(endpoints: list[Endpoint]) -> Endpoint | None:
     """The address of a machine that is easiest to type: a DNS name, else IPv4, else IPv6."""
     usable = [each for each in endpoints if is_dialable(each.host)]
 
-    def effort(place: Endpoint) -> int:
+    def typing_effort(place: Endpoint) -> int:
         return 2 if ":" in place.host else 1 if re.fullmatch(r"[0-9.]+", place.host) else 0
 
-    return min(usable, key=effort, default=None)
+    return min(usable, key=typing_effort, default=None)

@@ -7,104 +7,84 @@ latecomers wait in quarantine. Of several admins, the first whose daemon is up d
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
-from smeg.documents.removes import confirmed_at
-from smeg.documents.rulings import part_of
-from smeg.errors import LocalError, Problem
+from smeg.documents.removes import confirmation_key
+from smeg.documents.rulings import part_of, seal_confirmation
+from smeg.errors import Problem
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
 from smeg.local.neighbours import Neighbours
 from smeg.membership.roster import Verdict
-from smeg.model.stored import StoredMesh
 
-CODE = "token-overdrawn"
-"""The code of the alarm."""
-SEEN = 590.0
-"""seconds after which a member counts as seen for a while. The check takes place every ten minutes, and sooner after a
-start."""
+ALARM = "token-overdrawn"
+CONFIRM_AFTER = 590.0
+"""seconds for which a node has to be a member before it is confirmed.
+The check takes place every ten minutes, and sooner after a start."""
 
 
 class Confirming:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(
-        self,
-        stored: StoredMesh,
-        own: NodeKey,
-        neighbours: Neighbours,
-        authority: Authority,
-        admins: Admins,
-        wall: Callable[[], int],
-    ) -> None:
-        self._mesh = stored.id
-        self._name = stored.name
-        self._own = own
-        self._neighbours = neighbours
+    def __init__(self, directory: Neighbours, authority: Authority, admins: Admins) -> None:
+        self._directory = directory
         self._authority = authority
         self._admins = admins
-        self._wall = wall
-        self._seen: frozenset[NodeKey] = frozenset()
-        """The members with an invitation at the last regular check."""
-        self._look_at = 0.0
-        self._waiting: frozenset[NodeKey] = frozenset()
+        self._invited_at_last_check: set[NodeKey] = set()
+        self._check_at = 0.0
+        self._reported: frozenset[NodeKey] = frozenset()
         """The nodes that were in quarantine when `alarms` was last called."""
-        self.doubted: frozenset[NodeKey] = frozenset()
-        """Nodes that have gone from member to quarantine, because their token was used too often, since the last
-        `confirm`."""
+        self._just_quarantined: set[NodeKey] = set()
+        """Nodes that have gone from member to quarantine since the last `confirm`."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
-        self.doubted |= {node for node, why in message.gone if why == Verdict.QUARANTINED.value}
+        self._just_quarantined |= {node for node, why in message.gone if why == Verdict.QUARANTINED.value}
 
     def alarms(self) -> list[Message]:
-        """Tell an admin which nodes are in quarantine, and what to do about it."""
-        before, self._waiting = self._waiting, frozenset(self._neighbours.quarantined)
-        if before == self._waiting or self._own not in self._admins.holders():
+        """On an admin: report which nodes are in quarantine, and what to do about it."""
+        before, self._reported = self._reported, frozenset(self._directory.quarantined)
+        if before == self._reported or self._directory.own not in self._admins.holders():
             return []
-        if not self._waiting:
-            return [m.AlarmOver(self._mesh, CODE)]
-        members = [self._neighbours.quarantined[node] for node in sorted(self._waiting)]
-        who = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
+        if not self._reported:
+            return [m.AlarmOver(self._authority.mesh, ALARM)]
+        members = [self._directory.quarantined[node] for node in sorted(self._reported)]
+        names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
         more = f" and {len(members) - 5} more" if len(members) > 5 else ""
-        message = f"a token of {self._name} was used too often, so these get no traffic: {who}{more}"
-        evict = f"smeg-cli evict {self._name} {node_id(members[0].key)[:12]}"
+        message = f"a token of {self._directory.mesh_name} was used too often, so these get no traffic: {names}{more}"
+        evict = f"smeg-cli evict {self._directory.mesh_name} {node_id(members[0].key)[:12]}"
         hint = f"remove each with `{evict}`, then invite those that belong to the mesh again"
-        return [m.Alarm(self._mesh, Problem(CODE, message, hint))]
+        return [m.Alarm(self._authority.mesh, Problem(ALARM, message, hint))]
 
-    def confirm(self, now: float, at_leisure: bool) -> list[tuple[bytes, ...]]:
-        """The documents that confirm members. `at_leisure` includes the regular check, which also confirms members
-        whose token was not used too often."""
-        doubted, self.doubted = self.doubted, frozenset()
-        if not self._neighbours.admins or self._admins.first() != self._own:
+    def confirm(self, now: float, regular_check: bool) -> list[tuple[bytes, ...]]:
+        """The documents that confirm members that have just been quarantined. The `regular_check` also confirms members
+        that were there at the check before."""
+        due, self._just_quarantined = self._just_quarantined, set()
+        if not (due or regular_check) or not self._directory.admins or self._admins.first_up() != self._directory.own:
             return []
-        due = set(doubted)
-        if at_leisure and now >= self._look_at:
-            there = frozenset(member.key for member in self._neighbours.members() if member.standing.invite is not None)
-            due |= there & self._seen
-            self._seen, self._look_at = there, now + SEEN
+        if regular_check and now >= self._check_at:
+            invited = {member.key for member in self._directory.members() if member.standing.invite is not None}
+            due |= invited & self._invited_at_last_check
+            self._invited_at_last_check, self._check_at = invited, now + CONFIRM_AFTER
+        if not self._authority.is_admin():
+            return []
         parts: defaultdict[int, set[NodeKey]] = defaultdict(set)
         for node in due:
             parts[part_of(node)].add(node)
-        try:
-            admin, _ = self._authority.admin()
-        except LocalError:
-            return []
-        return [documents for part, nodes in sorted(parts.items()) for documents in self._list(admin, part, nodes)]
+        return [documents for part, nodes in sorted(parts.items()) if (documents := self._sign_list(part, nodes))]
 
-    def _list(self, admin: AdminCertificate, part: int, nodes: set[NodeKey]) -> list[tuple[bytes, ...]]:
-        """A new list that includes these nodes, if the current one lacks any of them."""
-        known = self._neighbours.evicts.get(confirmed_at(admin.key, part))
+    def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
+        """The documents of a new list that includes these nodes. Empty if the current list has all of them."""
+        admin, seed = self._authority.admin()
+        known = self._directory.evicts.get(confirmation_key(admin.key, part))
         before = known.admitted if known is not None else frozenset()
         if all(node[:PREFIX_BYTES] in before for node in nodes):
-            return []
+            return ()
         # Nodes that have left or were removed since then do not need to be confirmed.
-        still = {node for node in self._neighbours.everybody() if node[:PREFIX_BYTES] in before}
-        chosen = sorted(nodes | still)[:MAX_ADMITTED]
-        serial = max(self._wall(), known.serial + 1 if known is not None else 0)
-        return [self._authority.confirm(part, serial, chosen)]
+        remaining = {node for node in self._directory.everybody() if node[:PREFIX_BYTES] in before}
+        chosen = sorted(nodes | remaining)[:MAX_ADMITTED]
+        serial = max(self._authority.wall(), known.serial + 1 if known is not None else 0)
+        return admin.document.raw, seal_confirmation(
+            self._authority.mesh, admin.document, seed, part, serial, chosen
+        ).raw

@@ -1,69 +1,128 @@
-"""The contacts on disk: addresses of a few peers of a mesh, in case the database is lost. For members that were found
-by a short code, also the address that answered, if they do not publish it.
+"""Contacts are the addresses of a few peers. A node that knows no other member finds the mesh through them: after it
+has joined, or when its database is lost.
 
-The contacts are compared with the current members some time after these have changed. They are written again only if
-they differ.
+`StoredContacts` keeps them on disk. For members that were found by a short code, they include the endpoint that
+answered. `Introduction` asks them for all documents of the mesh (`smeg.membership.introductions` answers).
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Record
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.local.neighbours import Neighbours
 from smeg.local.saving import Purpose, Saving
+from smeg.membership.introductions import presentation
+from smeg.membership.range_digest import EMPTY
+from smeg.model.members import Members
+from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
 CONTACTS_AFTER = 5.0
-"""Seconds between a change of the members and the comparison, because more changes may follow."""
+"""Seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
 CONTACTS_EVERY = 60.0
-"""The shortest time between two comparisons, in seconds."""
+"""The shortest time between two refreshes, in seconds."""
+AGAIN = 2.0
+"""seconds between two rounds of introductions."""
 
 
 class StoredContacts:
-    def __init__(self, neighbours: Neighbours, saving: Saving) -> None:
-        self._neighbours = neighbours
+    def __init__(self, directory: Neighbours, saving: Saving) -> None:
+        self._directory = directory
         self._saving = saving
-        self._look_at: float | None = None
-        self._looked_at = -CONTACTS_EVERY
-        self._told = m.MembersFoundAt(saving.stored.id, 0, {})
+        self._refresh_at: float | None = None
+        self._refreshed_at = -CONTACTS_EVERY
+        self._reported = m.MembersFoundAt(saving.stored.id, 0, {})
 
-    def found_at(self) -> list[Message]:
-        """Tell the addresses at which the short codes of members were answered, if they have changed."""
-        places = {contact.curve: contact.found for contact in self._saving.stored.contacts if contact.found is not None}
-        if places == self._told.places:
+    def report_code_endpoints(self) -> list[Message]:
+        """Report the endpoints at which the short codes of members were answered, if they have changed."""
+        endpoints = self._code_endpoints()
+        if endpoints == self._reported.places:
             return []
-        self._told = m.MembersFoundAt(self._told.mesh, self._told.version + 1, places)
-        return [self._told]
+        self._reported = m.MembersFoundAt(self._reported.mesh, self._reported.version + 1, endpoints)
+        return [self._reported]
 
-    def note(self, contact: Contact, now: float) -> list[Message]:
-        """Save the contact of a member whose short code the user has typed although this node is in the mesh
-        already."""
-        stored = self._saving.stored
-        others = (each for each in stored.contacts if each.curve != contact.curve)
-        contacts = (contact, *others)[:MAX_CONTACTS]
-        saved = self._saving.keep_mesh(Purpose.CONTACTS, replace(stored, contacts=contacts, documents=()), now)
-        return [*self.found_at(), *saved]
+    def add(self, contact: Contact, now: float) -> list[Message]:
+        """Save a contact before all others."""
+        others = (each for each in self._saving.stored.contacts if each.curve != contact.curve)
+        return self._save((contact, *others)[:MAX_CONTACTS], now)
 
     def members_changed(self, now: float) -> None:
-        if self._look_at is None:
-            self._look_at = max(now + CONTACTS_AFTER, self._looked_at + CONTACTS_EVERY)
+        if self._refresh_at is None:
+            self._refresh_at = max(now + CONTACTS_AFTER, self._refreshed_at + CONTACTS_EVERY)
 
     def refresh(self, schedule: Schedule, active: bool) -> list[Message]:
         """Save the current contacts if they have changed. This waits until the node is `active` in the mesh."""
-        if not schedule.is_due(self._look_at):
+        if not schedule.is_due(self._refresh_at):
             return []
         now = schedule.now
-        if not active or self._saving.waits_for(Purpose.CARD):
-            self._look_at = now + CONTACTS_AFTER
+        if not active or self._saving.is_pending(Purpose.CARD):
+            self._refresh_at = now + CONTACTS_AFTER
             return []
-        self._look_at, self._looked_at = None, now
-        stored = self._saving.stored
-        found = {contact.curve: contact.found for contact in stored.contacts if contact.found is not None}
-        contacts = self._neighbours.contacts(MAX_CONTACTS, found)
-        if not contacts or contacts == stored.contacts:
+        self._refresh_at, self._refreshed_at = None, now
+        contacts = self._directory.contacts(MAX_CONTACTS, self._code_endpoints())
+        return self._save(contacts, now) if contacts and contacts != self._saving.stored.contacts else []
+
+    def _code_endpoints(self) -> dict[bytes, Endpoint]:
+        return {contact.curve: contact.found for contact in self._saving.stored.contacts if contact.found is not None}
+
+    def _save(self, contacts: tuple[Contact, ...], now: float) -> list[Message]:
+        saves = self._saving.save_files(Purpose.CONTACTS, replace(self._saving.stored, contacts=contacts), now)
+        return [*self.report_code_endpoints(), *saves]
+
+
+def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> list[Message]:
+    """Introduce this node to these contacts, and ask them for all documents."""
+    payload = presentation(EMPTY, list(stored.admission), own)
+    out: list[Message] = []
+    for contact in contacts:
+        out.append(m.Dial(stored.id, contact.curve, contact.places))
+        out.append(m.SendGuest(stored.id, m.Channel.JOIN, contact.curve, payload))
+    return out
+
+
+class Introduction:
+    """Asks one contact, after two seconds two others, then four, and so on around the list.
+
+    One live contact is usually enough. But if many nodes lost their disks at once, the first to answer may know no more
+    than this node. So it goes on until it knows at least half of its contacts, or has asked all of them.
+
+    `own` is this node's key. It decides which contact is asked first, so that not all nodes begin with the same one.
+    """
+
+    def __init__(self, own: NodeKey) -> None:
+        self._first_contact = int.from_bytes(own[:4], "big")
+        self._rounds = 0
+        self._just_joined = False
+        self._next_round_at: float | None = None
+
+    def begin(self, now: float, just_joined: bool) -> None:
+        """Start asking. `just_joined` says that the first contact has just let this node in."""
+        self._next_round_at, self._rounds, self._just_joined = now, 0, just_joined
+        if just_joined:
+            self._first_contact = 0
+
+    def members_changed(self, members: Members, contacts: tuple[Contact, ...]) -> None:
+        """Other members are known now. Stop asking if that is enough: for a node that has just joined, it always is."""
+        known = sum(members.holder(contact.curve) is not None for contact in contacts)
+        if self._just_joined or 2 * known >= len(contacts) or 2**self._rounds > len(contacts):
+            self._next_round_at = None
+
+    def poll(self, stored: StoredMesh, own: Record, schedule: Schedule) -> list[Message]:
+        """Introduce this node to the next contacts, if it is time."""
+        if not schedule.is_due(self._next_round_at):
             return []
-        saved = self._saving.keep_mesh(Purpose.CONTACTS, replace(stored, contacts=contacts, documents=()), now)
-        return [*self.found_at(), *saved]
+        self._next_round_at = schedule.now + AGAIN
+        return introduce(stored, own, self._next_contacts(stored.contacts))
+
+    def _next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:
+        count = min(2**self._rounds, len(contacts))
+        first = self._first_contact + 2**self._rounds - 1
+        self._rounds = min(self._rounds + 1, len(contacts).bit_length())
+        return [contacts[(first + step) % len(contacts)] for step in range(count)]

@@ -21,8 +21,10 @@ RATE, AT_ONCE, ASKERS = 0.5, 4.0, 256
 """Tests per second for one member, how many it may have at once, and how many members' allowances are remembered."""
 TOTAL_RATE, TOTAL_AT_ONCE = 5.0, 20.0
 """Tests per second for all members together, and how many at once."""
-FOUND = 3
-"""The octets of an answer that has a result. If the member was reached at an address that it does not publish, the 4 or
+RESULT_BYTES = 3
+"""The bytes of a result: whether TCP and UDP got through, and whether the test came from another network.
+
+If the member was reached at an address that it does not publish, the 4 or
 16 octets of the address follow. Nodes of release 2 ignore such an answer, and have no use for it."""
 PINGS_SINCE = 6
 """The version of gossip from which on members expect the result of a ping, too."""
@@ -36,10 +38,10 @@ class DialBacks:
         self._members = Members()
         self._allowances = Allowances(RATE, AT_ONCE, Allowance(TOTAL_RATE, TOTAL_AT_ONCE), ASKERS)
 
-    def see(self, message: m.MembersChanged) -> None:
+    def update(self, message: m.MembersChanged) -> None:
         self._members = message.members
 
-    def asked(self, message: m.Received, now: float) -> list[Message]:
+    def start_test(self, message: m.Received, now: float) -> list[Message]:
         """Start the test that a member has asked for. Raises `RemoteError`."""
         _, items = unpack(message.payload)
         number, secret = expect(items, 8, KEY_BYTES)
@@ -50,10 +52,10 @@ class DialBacks:
         can_be_dialled = member.standing.role is Role.PEER and member.record.wireguard
         if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
             return []
-        asked = int.from_bytes(number, "big")
-        return [m.DialBack(self._mesh, member, asked, message.address, Secret(secret), message.line, pinged)]
+        round_number = int.from_bytes(number, "big")
+        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
 
-    def tried(self, message: m.DialledBack) -> list[Message]:
+    def report_result(self, message: m.DialledBack) -> list[Message]:
         """Send the result of a test to the member."""
         found = message.found
         octets = bytes((found.tcp, found.udp, found.outside)) if found is not None else b""

@@ -36,11 +36,11 @@ def seen_address(raw: bytes) -> Address | None:
 
 class Discovery:
     def __init__(self) -> None:
-        self._said: OrderedDict[bytes, Address] = OrderedDict()
+        self._reports: OrderedDict[bytes, Address] = OrderedDict()
         """The address that each member has reported, by the member's CURVE key."""
         self._agreed: dict[int, Address] = {}
         """The address that was agreed on, by IP version."""
-        self._asked: Counter[Address] = Counter()
+        self._dials: Counter[Address] = Counter()
         """How many other members were dialled because of each address since the last agreement."""
 
     def hear(self, curve: bytes, raw: bytes) -> None:
@@ -48,35 +48,35 @@ class Discovery:
         address = seen_address(raw)
         if address is None:
             return
-        self._said[curve] = address
-        self._said.move_to_end(curve)
-        if len(self._said) > KEPT:
-            self._said.popitem(last=False)
+        self._reports[curve] = address
+        self._reports.move_to_end(curve)
+        if len(self._reports) > KEPT:
+            self._reports.popitem(last=False)
 
     def forget(self, curve: bytes) -> None:
         """The connection to the member with this CURVE key has ended."""
-        self._said.pop(curve, None)
+        self._reports.pop(curve, None)
 
     def agreed(self, members: Container[bytes], local: Collection[str]) -> tuple[str, ...]:
         """The addresses that were agreed on, IPv4 first. `members` are the CURVE keys of the members, `local` this
         host's own addresses."""
-        said = self._from_outside(members, local)
+        reported = self._foreign_addresses(members, local)
         for version in (4, 6):
-            votes = Counter(address for address in said if address.version == version)
+            votes = Counter(address for address in reported if address.version == version)
             for address, count in votes.items():
                 if count >= AGREEING and 2 * count > votes.total() and self._agreed.get(version) != address:
                     self._agreed[version] = address
-                    self._asked.clear()
+                    self._dials.clear()
         return tuple(str(self._agreed[version]) for version in sorted(self._agreed))
 
     def ask_another(self, members: Container[bytes], local: Collection[str]) -> bool:
         """Whether to dial another member now, because an address was reported on which there is no agreement. The call
         counts as a dial."""
-        for address in self._from_outside(members, local):
-            if address != self._agreed.get(address.version) and self._asked[address] < ASKED:
-                self._asked[address] += 1
+        for address in self._foreign_addresses(members, local):
+            if address != self._agreed.get(address.version) and self._dials[address] < ASKED:
+                self._dials[address] += 1
                 return True
         return False
 
-    def _from_outside(self, members: Container[bytes], local: Collection[str]) -> list[Address]:
-        return [address for curve, address in self._said.items() if curve in members and str(address) not in local]
+    def _foreign_addresses(self, members: Container[bytes], local: Collection[str]) -> list[Address]:
+        return [address for curve, address in self._reports.items() if curve in members and str(address) not in local]

@@ -1,54 +1,208 @@
-"""An admin evicts a node, alone or with the members that it had admitted: the documents to sign, and the answer to the
-admin."""
+"""The command `evict`: which nodes an eviction removes, and the documents that an admin signs for it.
+
+The members that the evicted node had admitted stay, unless they joined with the same invitation as that node, or are in
+quarantine: such a member may be the evicted node itself under another name. An admin may also evict all of them.
+
+`smeg.membership.roster` applies the documents on every node.
+"""
 
 from __future__ import annotations
 
-from smeg.documents.addresses import node_id
-from smeg.documents.keys import wireguard_text
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.addresses import ids_beginning, node_id
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import MAX_ADMITTED, Member, Standing
+from smeg.documents.removes import Eviction, key_prefixes, read_remove, seal_evict
+from smeg.documents.rulings import seal_lasting
 from smeg.errors import LocalError
 from smeg.local.admins import Admins, Signed
 from smeg.local.authority import Authority
 from smeg.local.neighbours import Neighbours
+from smeg.local.saving import Saving
+from smeg.local.vouching import StaticClientHost
+
+MAX_REASON = 200
+"""bytes."""
 
 
-def evict(
-    neighbours: Neighbours, authority: Authority, admins: Admins, text: str, reason: str, with_admitted: bool
-) -> Signed:
-    """Evict the node with this name, alias or id. If it is an admin, it is removed as one, too. Raises `LocalError`.
+class Evicting:
+    def __init__(
+        self,
+        directory: Neighbours,
+        authority: Authority,
+        admins: Admins,
+        static_clients: StaticClientHost,
+        saving: Saving,
+    ) -> None:
+        self._directory = directory
+        self._authority = authority
+        self._admins = admins
+        self._static_clients = static_clients
+        self._saving = saving
 
-    With `with_admitted`, `text` may also be the id of a node that was evicted before.
-    """
-    try:
-        target = neighbours.find(text)
-        node = target.key
-    except LocalError as error:
-        gone = neighbours.find_gone(text) if with_admitted and error.problem.code == "unknown-node" else None
-        if gone is None:
-            raise
-        target, node = None, gone
-    evicted = [target] if target is not None else []
-    evicted += neighbours.admitted_below(node) if with_admitted else []
-    documents: dict[bytes, None] = {}
-    stays = {member.key: (member, False) for member in evicted if member is not target}
-    """The members that the evicted nodes had admitted, and whether each of them stays."""
-    for member in evicted:
-        effects = neighbours.effects_of_evicting(member)
-        documents.update(dict.fromkeys(authority.evict(member, effects, reason, neighbours.passing_evict(member.key))))
-        documents.update(dict.fromkeys(admins.ending(member)))
-        stays.update({each.key: (each, False) for each in effects.removed})
-        for each in effects.staying:
-            stays.setdefault(each.key, (each, True))
-        # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the member.
-        # Such a member is removed only if it is evicted itself.
-        evicted += [each for each in effects.removed if each.standing.above is None and each not in evicted]
-    by_name = sorted(stays.items(), key=lambda item: item[1][0].record.name)
-    return tuple(documents), {
-        "evicted": target.record.name if target is not None else text,
-        "node": node_id(node),
-        "tunnels": [wireguard_text(member.standing.wireguard) for member in evicted],
-        "guests": [
-            {"node": node_id(key), "name": member.record.name, "stays": does}
-            for key, (member, does) in by_name
-            if key != node
-        ],
+    def evict(self, request: m.Request, now: float) -> list[Message]:
+        """Evict a node, or a device without a daemon. Raises `LocalError`."""
+        name = str(request.arguments.get("node", ""))
+        device = self._static_clients.find(name)
+        if device is not None:
+            return self._static_clients.evict(device, request, now)
+        reason = str(request.arguments.get("reason", ""))
+        documents, answer = self._evict_node(name, reason, request.arguments.get("with_guests") is True)
+        return self._saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
+
+    def _evict_node(self, name: str, reason: str, with_admitted: bool) -> Signed:
+        """Evict the node with this name, alias or id. If it is an admin, it is removed as one, too.
+
+        With `with_admitted`, `name` may also be the id of a node that was evicted before.
+        """
+        directory = self._directory
+        node, target = self._find(name, with_admitted)
+        evicted = [target] if target is not None else []
+        if with_admitted:
+            evicted += admitted_below(directory.everybody(), node, directory.own)
+        affected = {member.key: member for member in evicted if member is not target}
+        removed = set(affected)
+        members = {member.key: member for member in directory.members()}
+        documents: list[bytes] = []
+        for member in evicted:
+            effects = effects_of_evicting(member, members, directory.quarantined)
+            documents += [*self._sign(member, effects, reason), *self._admins.remove_if_admin(member)]
+            affected |= {each.key: each for each in (*effects.removed, *effects.staying)}
+            removed |= {each.key for each in effects.removed}
+            # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
+            # member. Such a member needs an eviction of its own, so it is added to the list of this loop.
+            evicted += [each for each in effects.removed if each.standing.parent is None and each not in evicted]
+        return tuple(dict.fromkeys(documents)), {
+            "evicted": target.record.name if target is not None else name,
+            "node": node_id(node),
+            "tunnels": [wireguard_text(member.standing.wireguard) for member in evicted],
+            "guests": [
+                {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
+                for member in sorted(affected.values(), key=lambda member: member.record.name)
+                if member.key != node
+            ],
+        }
+
+    def _find(self, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
+        """The key of the node to evict, and the node itself if it is still in the mesh."""
+        try:
+            target = self._directory.find_other(name)
+        except LocalError as error:
+            gone = self._former_countersigner(name) if may_be_gone and error.problem.code == "unknown-node" else None
+            if gone is None:
+                raise
+            return gone, None
+        return target.key, target
+
+    def _former_countersigner(self, id_prefix: str) -> NodeKey | None:
+        """A node that is no longer a member, but has admitted some members."""
+        everybody, id_matches = self._directory.everybody(), ids_beginning(id_prefix)
+        countersigners = {member.standing.countersigner for member in everybody.values()}
+        found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
+        return found[0] if len(found) == 1 else None
+
+    def _sign(self, target: Member, effects: EvictionEffects, reason: str) -> list[bytes]:
+        """The admin's certificate, the eviction in the form of release 1, and the same as a `LastingEviction`."""
+        admin, seed = self._authority.admin()
+        if len(effects.kept) > MAX_ADMITTED:
+            raise LocalError(
+                "too-many-admitted",
+                f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}",
+                "invite these members again first",
+            )
+        mesh, wall, by, standing = self._authority.mesh, self._authority.wall(), admin.document, target.standing
+        kept, all_kept = key_prefixes(effects.kept), key_prefixes(effects.kept | effects.same_invite)
+        reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
+        document = seal_evict(
+            mesh, target.key, standing.serial, by, seed, kept, reason, standing.entrance, more={"at": wall}
+        )
+        eviction = read_remove(document)
+        assert isinstance(eviction, Eviction)
+        # If too many nodes have joined with the invitation to list them all, peers only refuse new ones.
+        closed = len(all_kept) <= MAX_ADMITTED
+        signed = [by, document, seal_lasting(mesh, eviction, by, seed, all_kept if closed else kept, closed, wall)]
+        if (earlier := self._replaced_eviction(target.key)) is not None:
+            signed.append(seal_lasting(mesh, earlier, by, seed, earlier.admitted, earlier.closed, wall))
+        return [each.raw for each in signed]
+
+    def _replaced_eviction(self, node: NodeKey) -> Eviction | None:
+        """An earlier eviction of this node that a new one would replace, because it has no lasting form. Release 1
+        signs such evictions."""
+        evicts = self._directory.evicts
+        earlier = evicts.get(node)
+        lasting = {each.invite for each in evicts.values() if each.lasts and each.evicted == node}
+        return earlier if earlier is not None and earlier.invite not in lasting else None
+
+
+def _printable(text: str) -> str:
+    return "".join(letter if letter.isprintable() else "?" for letter in text)
+
+
+@dataclass(frozen=True, slots=True)
+class EvictionEffects:
+    staying: tuple[Member, ...]
+    """The members that the evicted node had admitted and that stay, in the order of their keys."""
+    removed: tuple[Member, ...]
+    """The members that the evicted node had admitted and that are removed with it, in the same order."""
+    kept: frozenset[NodeKey]
+    """The keys of all `staying` members, and of nodes that have left since, if the credential of a member depends on
+    them."""
+    same_invite: frozenset[NodeKey]
+    """Other nodes that stay although they joined with the same invitation as the evicted node."""
+
+
+def admitted_by(everybody: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
+    """The members that this node has admitted itself."""
+    return [member for _, member in sorted(everybody.items()) if member.standing.countersigner == node]
+
+
+def admitted_below(everybody: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
+    """The members that this node has admitted, those that these have admitted, and so on. Leaves out the node `own` and
+    all that it has admitted."""
+    found: dict[NodeKey, Member] = {}
+    unvisited = [node]
+    while unvisited:
+        admitted = admitted_by(everybody, unvisited.pop())
+        new = [member for member in admitted if member.key not in found and member.key not in (own, node)]
+        found.update({member.key: member for member in new})
+        unvisited += [member.key for member in new]
+    return [found[key] for key in sorted(found)]
+
+
+def effects_of_evicting(
+    target: Member, members: Mapping[NodeKey, Member], quarantined: Mapping[NodeKey, Member]
+) -> EvictionEffects:
+    """The effects on the others if only `target` is evicted."""
+    everybody = {**members, **quarantined}
+    # A node has several standings if an admin has renewed its certificate. The members that it had admitted before
+    # depend on the old one.
+    standings = {
+        standing.credential: standing for member in everybody.values() for standing in member.standing.with_ancestors()
     }
+    invite = target.standing.entrance
+
+    def depends_on_target(standing: Standing) -> bool:
+        return any(each.countersigner == target.key for each in standing.with_ancestors())
+
+    def is_trusted(standing: Standing) -> bool:
+        return standing.node not in quarantined and (invite is None or standing.entrance != invite)
+
+    kept = {each.node for each in standings.values() if each.countersigner == target.key and is_trusted(each)}
+    # The eviction of a quarantined node makes room for others in quarantine. Any other eviction must release nobody.
+    held_back = {} if target.key in quarantined else quarantined
+    same_invite = {
+        each.node
+        for each in standings.values()
+        if each.invite == invite is not None
+        and each.node != target.key
+        and each.node not in held_back
+        and not depends_on_target(each)
+    }
+    admitted = admitted_by(everybody, target.key)
+    staying = tuple(member for member in admitted if member.key in kept)
+    removed = tuple(member for member in admitted if member.key not in kept)
+    return EvictionEffects(staying, removed, frozenset(kept), frozenset(same_invite))

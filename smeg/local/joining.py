@@ -2,12 +2,14 @@
 node in.
 
 The joiner makes its node certificate with the token's key, asks the contacts one after another, and verifies the
-countersignature that it gets. Nothing is stored or published here: `core.Mesh` does that after joining has succeeded.
+countersignature that it gets. `smeg.membership.admission` is the other side. `core.Mesh` saves and publishes the
+result.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from enum import Enum
 
 from smeg import messages as m
@@ -20,9 +22,13 @@ from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
 from smeg.documents.records import Record, Standing
 from smeg.documents.removes import Eviction, Leave, Remove
 from smeg.documents.signing import Document
-from smeg.documents.tokens import Contact, Token
+from smeg.documents.tokens import Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem
+from smeg.local.contacts import StoredContacts, introduce
+from smeg.local.publishing import Publishing
+from smeg.local.saving import Saving
+from smeg.local.standing import OwnStanding
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.schedule import Schedule
@@ -37,14 +43,14 @@ ASK_AGAIN = 1.0
 """seconds after which an unanswered question is repeated, because it may have been lost with a connection."""
 PATIENCE, LONGEST = 20.0, 50.0
 """seconds until joining is given up. On a slow line a contact gets more time to answer, up to the longest."""
-ELSEWHERE = frozenset({"not-a-member", "no-authority"})
+TRY_ANOTHER_CONTACT = frozenset({"not-a-member", "no-authority"})
 """Refusals after which another contact has to be asked."""
 
-OLD = frozenset({"old-serial", "evicted"})
+SERIAL_TOO_LOW = frozenset({"old-serial", "evicted"})
 """Refusals of a certificate that seems older than an earlier one of this node."""
 AHEAD = (60, *(days * 24 * 3600 for days in (1, 40, 400, 4000, 40_000)))
 """seconds by which the clock may have been ahead at the earlier certificate. They are tried in turn if the contact does
-not tell the earlier serial. The first is for a node that joins twice within a second."""
+not send the earlier serial. The first is for a node that joins twice within a second."""
 
 
 class Stage(Enum):
@@ -77,42 +83,42 @@ class Joining:
         self._verifier = verifier
         term = token.invite.term
         self._grant = replace(grant, expires=min(grant.expires, wall + term)) if term else grant
-        self._serials = iter([wall + ahead for ahead in AHEAD])
-        self._latest = wall + AHEAD[-1]
-        self._ended: int | None = None
+        self._serials_to_try = iter([wall + ahead for ahead in AHEAD])
+        self._highest_serial = wall + AHEAD[-1]
+        self._ended_serial: int | None = None
         """The serial under which an earlier membership ended. The contact sends it before it refuses."""
         self._serial = wall
-        self.certificate = self._certify(wall)
-        self._advertised: dict[bytes, Certificate] = {}
-        self._contact = 0
-        self._longest = now + LONGEST
+        self.certificate = self._new_certificate(wall)
+        self._received_certificates: dict[bytes, Certificate] = {}
+        self._contact_index = 0
+        self._give_up_by = now + LONGEST
         self._give_up_at = now + PATIENCE
         self._next_contact_at = now + ASK_TIMEOUT
         self._ask_at: float | None = now
-        self._ask_again = ASK_AGAIN
-        self._reasons: dict[Endpoint, str] = {}
-        self._silent_once: set[Endpoint] = set()
+        self._repeat_interval = ASK_AGAIN
+        self._failures: dict[Endpoint, str] = {}
+        self._timed_out_once: set[Endpoint] = set()
         """Endpoints that did not answer the first time. They are tried again with more time."""
-        self._turned_away = False
-        """Whether a node listens at an endpoint, but did not let this node in."""
+        self._was_refused = False
+        """Whether a node listens at an endpoint, but refused the connection."""
 
-    def _certify(self, serial: int) -> Document:
+    def _new_certificate(self, serial: int) -> Document:
         keys, token = self._keys, self.token
         proof = prove_keys(token.mesh, keys.node, keys.wireguard, keys.curve)
         public = x25519_public(keys.wireguard), x25519_public(keys.curve)
         return new_node(token.invite.document, token.seed, keys.node, *public, serial, self._grant, proof)
 
     @property
-    def contact_curve(self) -> bytes:
-        """The CURVE key of the contact that is being asked, or that has let this node in."""
-        return self.token.contacts[self._contact].curve
+    def _contact(self) -> Contact:
+        """The contact that is being asked, or that has let this node in."""
+        return self.token.contacts[self._contact_index]
 
     def contacts(self) -> tuple[Contact, ...]:
         """The contacts of the token. The one that let this node in comes first."""
-        let_in = next(contact for contact in self.token.contacts if contact.curve == self.contact_curve)
-        return tuple(dict.fromkeys((let_in, *self.token.contacts)))
+        admitting = next(contact for contact in self.token.contacts if contact.curve == self._contact.curve)
+        return tuple(dict.fromkeys((admitting, *self.token.contacts)))
 
-    def tick(self, schedule: Schedule) -> list[Message]:
+    def poll(self, schedule: Schedule) -> list[Message]:
         if self.stage is not Stage.ASKING:
             return []
         now = schedule.now
@@ -120,27 +126,27 @@ class Joining:
             self._fail(self._nobody_answered())
             return []
         if schedule.is_due(self._next_contact_at):
-            curve = self.contact_curve
-            for endpoint in self.token.contacts[self._contact].places:
-                self._reasons.setdefault(endpoint, "no answer")
+            curve = self._contact.curve
+            for endpoint in self._contact.places:
+                self._failures.setdefault(endpoint, "no answer")
             self._ask_next(now)
-            if curve == self.contact_curve and now + ASK_TIMEOUT > self._give_up_at:
+            if curve == self._contact.curve and now + ASK_TIMEOUT > self._give_up_at:
                 self._next_contact_at = self._give_up_at
         if schedule.is_due(self._ask_at):
-            self._ask_at = now + self._ask_again
+            self._ask_at = now + self._repeat_interval
             return self._ask()
         return []
 
     def _ask_next(self, now: float) -> None:
         if len(self.token.contacts) > 1:
-            self._contact = (self._contact + 1) % len(self.token.contacts)
+            self._contact_index = (self._contact_index + 1) % len(self.token.contacts)
         self._next_contact_at = now + ASK_TIMEOUT
         # A contact that has failed or refused before is asked again only after a while.
-        asked = any(endpoint in self._reasons for endpoint in self.token.contacts[self._contact].places)
+        asked = any(endpoint in self._failures for endpoint in self._contact.places)
         self._ask_at = now + ASK_AGAIN if asked else now
 
     def _ask(self) -> list[Message]:
-        contact = self.token.contacts[self._contact]
+        contact = self._contact
         raw = self.certificate.raw
         proof = possession(self._keys.wireguard, contact.curve, raw)
         items = [self.token.admin.document.raw, self.token.invite.document.raw, raw, proof]
@@ -151,29 +157,29 @@ class Joining:
 
     def link_changed(self, message: m.LinkFailed | m.LinkAccepted, now: float) -> None:
         """A connection to a contact has failed, or was accepted."""
-        if self.stage is not Stage.ASKING or message.curve != self.contact_curve:
+        if self.stage is not Stage.ASKING or message.curve != self._contact.curve:
             return
         if isinstance(message, m.LinkFailed):
             self.link_failed(message, now)
             return
-        self._ask_again = max(ASK_AGAIN, message.line.time_for(2))
+        self._repeat_interval = max(ASK_AGAIN, message.line.time_for(2))
         self._next_contact_at = max(self._next_contact_at, now + message.line.time_for(EXCHANGES))
-        self._give_up_at = min(self._longest, max(self._give_up_at, self._next_contact_at))
+        self._give_up_at = min(self._give_up_by, max(self._give_up_at, self._next_contact_at))
 
     def link_failed(self, message: m.LinkFailed, now: float) -> None:
         """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
-        if self.stage is not Stage.ASKING or message.curve != self.contact_curve:
+        if self.stage is not Stage.ASKING or message.curve != self._contact.curve:
             return
-        self._turned_away |= message.put_off
-        if message.silent and message.endpoint not in self._reasons:
-            self._silent_once.add(message.endpoint)
+        self._was_refused |= message.put_off
+        if message.silent and message.endpoint not in self._failures:
+            self._timed_out_once.add(message.endpoint)
         else:
-            self._silent_once.discard(message.endpoint)
-        self._reasons[message.endpoint] = message.reason
-        endpoints = self.token.contacts[self._contact].places
-        if all(endpoint in self._reasons for endpoint in endpoints):
+            self._timed_out_once.discard(message.endpoint)
+        self._failures[message.endpoint] = message.reason
+        endpoints = self._contact.places
+        if all(endpoint in self._failures for endpoint in endpoints):
             contacts = self.token.contacts
-            failed = self._reasons.keys() - self._silent_once
+            failed = self._failures.keys() - self._timed_out_once
             if all(endpoint in failed for contact in contacts for endpoint in contact.places):
                 self._fail(self._nobody_answered())
             else:
@@ -181,19 +187,19 @@ class Joining:
 
     def answer(self, message: m.Received, now: float) -> None:
         """Take in a WELCOME message. Raises `RemoteError` if it is malformed."""
-        if self.stage is not Stage.ASKING or message.curve != self.contact_curve:
+        if self.stage is not Stage.ASKING or message.curve != self._contact.curve:
             return
         word, items = unpack(message.payload)
         if word is Word.REFUSED and len(items) == 3:
             code, text, hint = map(_readable, items)
-            if code in ELSEWHERE:
-                for endpoint in self.token.contacts[self._contact].places:
-                    self._reasons[endpoint] = text
+            if code in TRY_ANOTHER_CONTACT:
+                for endpoint in self._contact.places:
+                    self._failures[endpoint] = text
                 self._ask_next(now)
-            elif code in OLD and (serial := self._next_serial()) is not None:
+            elif code in SERIAL_TOO_LOW and (serial := self._next_serial()) is not None:
                 # A slow contact was asked about the same certificate more than once, and refuses it each time.
                 if serial > self._serial:
-                    self._serial, self.certificate = serial, self._certify(serial)
+                    self._serial, self.certificate = serial, self._new_certificate(serial)
                     self._ask_at = now
             else:
                 advice = hint or "ask an admin of the mesh for a new token"
@@ -203,14 +209,14 @@ class Joining:
 
     def _next_serial(self) -> int | None:
         """The serial for a new certificate after a refusal. None if there is nothing left to try."""
-        ended, self._ended = self._ended, None
-        return ended + 1 if ended is not None else next(self._serials, None)
+        ended, self._ended_serial = self._ended_serial, None
+        return ended + 1 if ended is not None else next(self._serials_to_try, None)
 
     def _admitted(self, items: list[bytes]) -> None:
         for raw in items:
             statement = self._verifier.read(raw)
-            if isinstance(statement, Remove) and statement.serial <= self._latest:
-                self._ended = statement.serial
+            if isinstance(statement, Remove) and statement.serial <= self._highest_serial:
+                self._ended_serial = statement.serial
             match statement:
                 case Record() | Leave() | Annex():
                     own = self._keys.node
@@ -219,34 +225,68 @@ class Joining:
                 case Eviction():
                     pass
                 case _:
-                    self._advertised[statement.document.hash] = statement
-        for key, certificate in list(self._advertised.items()):
+                    self._received_certificates[statement.document.hash] = statement
+        for key, certificate in list(self._received_certificates.items()):
             if isinstance(certificate, Countersignature) and certificate.certificate == self.certificate.hash:
                 try:
-                    self.standing = self.chain.establish(key, self._advertised)
+                    self.standing = self.chain.establish(key, self._received_certificates)
                 except MissingDocuments:
                     continue
                 self.stage = Stage.ADMITTED
+
+    def why_failed(self, wall: int) -> Problem | None:
+        """If the token has expired, that is the reason given, even if nobody answered."""
+        deadline = self.token.invite.deadline
+        if self.problem is None or deadline >= wall or self.problem.code not in ("token-expired", "no-answer"):
+            return self.problem
+        message = f"this token expired on {datetime.fromtimestamp(deadline, UTC):%Y-%m-%d at %H:%M} UTC"
+        hint = "run `smeg-cli invite` on an admin's machine to get a new one; or set this host's clock if it is wrong"
+        return Problem("token-expired", message, hint)
 
     def _fail(self, problem: Problem) -> None:
         self.stage = Stage.FAILED
         self.problem = problem
 
     def _nobody_answered(self) -> Problem:
-        tried = ", ".join(f"{endpoint} ({reason})" for endpoint, reason in self._reasons.items())
+        tried = ", ".join(f"{endpoint} ({reason})" for endpoint, reason in self._failures.items())
         hint = "check that smeg-node is running there and that its gossip port is open"
-        if self._reasons and all(is_private(endpoint.host) for endpoint in self._reasons):
+        if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
             hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
-        if self._turned_away:
+        if self._was_refused:
             hint = "it may be busy: try again in a minute, and see what `smeg-cli status` says on that machine"
         return Problem(
             "no-answer", f"no member of {self.token.name} answered: {tried or 'the token has no address'}", hint
         )
 
 
+def join_again(
+    standing: OwnStanding,
+    contacts: StoredContacts,
+    publishing: Publishing,
+    saving: Saving,
+    request: m.Request,
+    now: float,
+) -> list[Message]:
+    """Take a token of the mesh that this node is already in. If all members have new addresses, the token says where
+    one of them is now. Raises `LocalError`."""
+    standing.check_member()
+    stored, arguments = saving.stored, request.arguments
+    token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
+    check_no_change(stored.name, publishing.writer.standing.grant, publishing.settings.ask_for(token.invite.grant))
+    out = introduce(stored, publishing.record, token.contacts)
+    if token.contacts and token.contacts[0].found is not None:
+        out += contacts.add(token.contacts[0], now)
+    answer = {
+        "mesh": {"name": stored.name, "id": stored.id},
+        "address": str(publishing.address),
+        "interface": stored.interface,
+        "already": True,
+    }
+    return [*out, m.Reply(request.ticket, answer)]
+
+
 def check_no_change(mesh: str, present: Grant, offered: Grant) -> None:
-    """Check a token of a mesh that this node is already in. It is harmless unless it would change the rights of the
-    node: that takes a new join. Raises `LocalError` (`already-joined`)."""
+    """Raise `LocalError` (`already-joined`) if a token would change the rights of this node: that takes a new join."""
     new = [str(plain(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, present.prefixes))]
     changes = [f"become a {offered.role.value}"] if offered.role is not present.role else []
     changes += [f"advertise {' '.join(new)}"] if new else []
@@ -256,8 +296,8 @@ def check_no_change(mesh: str, present: Grant, offered: Grant) -> None:
         raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")
 
 
-def _readable(said: bytes) -> str:
+def _readable(raw: bytes) -> str:
     """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
     long."""
-    text = said.decode("utf-8", "replace")[:500]
+    text = raw.decode("utf-8", "replace")[:500]
     return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)

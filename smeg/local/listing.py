@@ -6,56 +6,47 @@ It does so ten minutes after its start, and every ten minutes if there are new e
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from smeg.documents.records import MAX_ADMITTED
-from smeg.documents.removes import listed_at
+from smeg.documents.removes import history_list_key, seal_evict
 from smeg.documents.rulings import LISTS
-from smeg.errors import LocalError
 from smeg.local.authority import Authority
 from smeg.local.neighbours import Neighbours
 
-EVERY = 590.0
-"""seconds between two lists. `wants` is called every ten minutes."""
+INTERVAL = 590.0
+"""seconds between two lists. `is_due` is called every ten minutes."""
 
 
-class Listing:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(self, neighbours: Neighbours, authority: Authority, wall: Callable[[], int]) -> None:
-        self._neighbours = neighbours
+class HistoryLists:
+    def __init__(self, directory: Neighbours, authority: Authority) -> None:
+        self._directory = directory
         self._authority = authority
-        self._wall = wall
-        self._look_at: float | None = None
+        self._due_at: float | None = None
 
-    def wants(self, now: float) -> bool:
+    def is_due(self, now: float) -> bool:
         """Whether this node should ask for the entries of the history now. Has to be called regularly."""
-        due = self._look_at is not None and now >= self._look_at
-        if due or self._look_at is None:
-            self._look_at = now + EVERY
-        if not due:
-            return False
-        try:
-            self._authority.admin()
-        except LocalError:
-            return False
-        return True
+        due = self._due_at is not None and now >= self._due_at
+        if due or self._due_at is None:
+            self._due_at = now + INTERVAL
+        return due and self._authority.is_admin()
 
     def sign(self, entries: Iterable[bytes]) -> list[tuple[bytes, ...]]:
         """The documents of the lists that have changed. `entries` are ids of 8 bytes."""
+        if not self._authority.is_admin():
+            return []
         parts: defaultdict[int, set[bytes]] = defaultdict(set)
         for entry in entries:
             parts[1 + entry[0] % LISTS].add(entry)
-        try:
-            admin, _ = self._authority.admin()
-        except LocalError:
-            return []
-        signed = []
+        admin, seed = self._authority.admin()
+        mesh, by = self._authority.mesh, admin.document
+        signed: list[tuple[bytes, ...]] = []
         for part, listed in sorted(parts.items()):
-            known = self._neighbours.evicts.get(listed_at(admin.key, part))
+            key = history_list_key(admin.key, part)
+            known = self._directory.evicts.get(key)
             # If there are too many entries, all admins choose the same ones.
             chosen = frozenset(sorted(listed)[:MAX_ADMITTED])
             if known is None or known.admitted != chosen:
-                serial = max(self._wall(), known.serial + 1 if known is not None else 0)
-                signed.append(self._authority.list_entries(part, serial, chosen))
+                serial = max(self._authority.wall(), known.serial + 1 if known is not None else 0)
+                signed.append((by.raw, seal_evict(mesh, key, serial, by, seed, chosen, "", more={"at": serial}).raw))
         return signed

@@ -1,118 +1,123 @@
-"""This node's own certificate: the node takes over a newer one as soon as an admin has signed it.
+"""This node adopts a newer certificate as soon as an admin offers one (`renewing`).
 
 The mesh judges the new certificate like any other credential. It is saved and published with a record that names it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import Annex
-from smeg.documents.certificates import AdminCertificate, NodeCertificate
+from smeg.documents.certificates import NodeCertificate
 from smeg.documents.keys import NodeKey, base64, x25519_public
 from smeg.documents.records import Standing
 from smeg.documents.verifier import Verifier
-from smeg.errors import RemoteError
+from smeg.errors import Problem, RemoteError
 from smeg.local.neighbours import Neighbours
 from smeg.local.publishing import Publishing
 from smeg.local.rekeying import Rekeying
-from smeg.local.remembered import proven
+from smeg.local.remembered import verify_admission
 from smeg.local.renewing import LABEL, offered_certificates, renewed_at
 from smeg.local.saving import SAVE_AGAIN, Purpose, Saving
 from smeg.schedule import Schedule
 
 
+@dataclass(frozen=True, slots=True)
+class _Offer:
+    renewed_at: int
+    admission: tuple[bytes, ...]
+    """The admin's certificate, and the new one of this node."""
+    standing: Standing
+
+
 class OwnCertificate:
     def __init__(
         self,
-        neighbours: Neighbours,
+        directory: Neighbours,
         publishing: Publishing,
         saving: Saving,
         verifier: Verifier,
         rekeying: Rekeying,
     ) -> None:
         self._rekeying = rekeying
-        self._neighbours = neighbours
+        self._directory = directory
         self._publishing = publishing
         self._saving = saving
         self._verifier = verifier
         self._annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self._look_at: float | None = None
-        """When to look for a newer certificate; None if nothing has changed since the last look."""
+        self._check_at: float | None = None
 
-    def hear(self, message: m.AnnexesChanged, now: float) -> None:
-        self._annexes, self._look_at = message.annexes, now
+    def update(self, message: m.AnnexesChanged, now: float) -> None:
+        self._annexes, self._check_at = message.annexes, now
 
-    def take(self, schedule: Schedule) -> list[Message]:
+    def adopt_newer(self, schedule: Schedule) -> list[Message]:
         """Save and publish a newer certificate, if there is one."""
-        waits = any(map(self._saving.waits_for, (Purpose.CERTIFICATE, Purpose.KEYS, Purpose.REKEYED)))
-        if waits or not schedule.is_due(self._look_at):
+        if self._saving.is_pending(Purpose.CERTIFICATE, Purpose.KEY_PLAN, Purpose.NEW_KEY):
             return []
-        self._look_at = None
-        stored, writer = self._saving.stored, self._publishing.writer
-        admins = self._neighbours.admins
-        planned = x25519_public(stored.planned.secret) if stored.planned is not None else b""
-        found = newer(stored.id, writer.standing, stored.admission, self._annexes, admins, self._verifier, planned)
-        if found is None:
+        if not schedule.is_due(self._check_at):
             return []
-        admission, standing = found
-        if standing.wireguard != writer.standing.wireguard:
-            return self._rekeying.begin(admission, standing, schedule.now)
-        self._publishing.certify(standing)
+        self._check_at = None
+        offer = self._newest_offer()
+        if offer is None:
+            return []
+        writer, now = self._publishing.writer, schedule.now
+        if offer.standing.wireguard != writer.standing.wireguard:
+            return self._rekeying.switch_key(offer.admission, offer.standing, now, on_failed=self._keep_old)
+        self._publishing.use_certificate(offer.standing)
         record = writer.revise()
         assert record is not None, "it names another credential"
-        documents = (*admission, record.raw)
-        changed = replace(stored, admission=admission, documents=documents)
-        return self._saving.keep_mesh(Purpose.CERTIFICATE, changed, schedule.now, documents)
+        return self._saving.save_files(
+            Purpose.CERTIFICATE,
+            replace(self._saving.stored, admission=offer.admission),
+            now,
+            publish=(*offer.admission, record.raw),
+            on_saved=self._adopted,
+            on_failed=self._keep_old,
+        )
 
-    def keep_old(self, now: float) -> None:
+    def _adopted(self, now: float) -> list[Message]:
+        stored, credential = self._saving.stored, self._publishing.writer.standing.credential
+        self._rekeying.publish_request()
+        return [m.Countersign(stored.id, credential), m.Admitted(stored.id, stored.admission)]
+
+    def _keep_old(self, problem: Problem, now: float) -> list[Message]:
         """The newer certificate could not be saved. Continue with the old one, and try again later."""
         stored = self._saving.stored
-        self._publishing.certify(proven(stored.id, stored.admission, self._verifier))
-        self._look_at = now + SAVE_AGAIN
+        self._publishing.use_certificate(verify_admission(stored.id, stored.admission, self._verifier))
+        self._check_at = now + SAVE_AGAIN
+        return []
 
+    def _newest_offer(self) -> _Offer | None:
+        """The newest offer that is newer than this node's certificate, and names keys that this node has."""
+        offers = list(self._offers())
+        if not offers:
+            return None
+        stored, current = self._saving.stored, self._publishing.writer.standing
+        own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
+        since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
+        planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
+        usable = (
+            offer
+            for offer in offers
+            if offer.renewed_at > since
+            and (offer.standing.node, offer.standing.curve) == (current.node, current.curve)
+            and offer.standing.wireguard in (current.wireguard, planned)
+        )
+        return max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
 
-def newer(
-    mesh: str,
-    present: Standing,
-    admission: Iterable[bytes],
-    annexes: Mapping[NodeKey, Mapping[str, Annex]],
-    admins: Iterable[AdminCertificate],
-    verifier: Verifier,
-    planned: bytes = b"",
-) -> tuple[tuple[bytes, ...], Standing] | None:
-    """The newest certificate that an admin offers to this node, with the admin's own certificate, and the standing that
-    the two prove.
-
-    `present` and `admission` are what the node has now. `planned` is the new WireGuard key that it has asked for. None
-    if there is no newer certificate.
-    """
-    bodies = [held[LABEL].body for held in annexes.values() if LABEL in held and held[LABEL].body]
-    if not bodies:
-        return None
-    issuers = {admin.document.hash: admin for admin in admins}
-    about = base64(present.node).encode()
-    found: list[tuple[int, bytes, tuple[bytes, ...], Standing]] = []
-    for raw in (raw for body in bodies for raw in offered_certificates(body, about)):
-        try:
-            certificate = verifier.read(raw)
-            if isinstance(certificate, NodeCertificate) and certificate.issuer in issuers:
-                documents: tuple[bytes, ...] = issuers[certificate.issuer].document.raw, raw
-                found.append((renewed_at(certificate), raw, documents, proven(mesh, documents, verifier)))
-        except RemoteError:
-            continue
-    own = [certificate for certificate in map(verifier.read, admission) if isinstance(certificate, NodeCertificate)]
-    since = max((renewed_at(certificate) for certificate in own if certificate.key == present.node), default=0)
-    same, held = (present.node, present.curve), {present.wireguard, planned}
-    offered = [
-        each
-        for each in found
-        if each[0] > since and (each[3].node, each[3].curve) == same and each[3].wireguard in held
-    ]
-    if not offered:
-        return None
-    *_, documents, standing = max(offered, key=lambda each: each[:2])
-    return documents, standing
+    def _offers(self) -> Iterator[_Offer]:
+        """The valid certificates by current admins that contain this node's key."""
+        admins = {admin.document.hash: admin for admin in self._directory.admins}
+        own_key = base64(self._directory.own).encode()
+        bodies = (annexes[LABEL].body for annexes in self._annexes.values() if LABEL in annexes)
+        for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
+            with suppress(RemoteError):
+                certificate = self._verifier.read(raw)
+                if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
+                    admission = admins[certificate.issuer].document.raw, raw
+                    standing = verify_admission(self._saving.stored.id, admission, self._verifier)
+                    yield _Offer(renewed_at(certificate), admission, standing)

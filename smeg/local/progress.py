@@ -35,11 +35,9 @@ class Progress:
         self.state = State.WAITING
         self.settled_at: float | None = None
         """When `SETTLING` ends, at the latest."""
-        self.stop_at: float | None = None
-        """When `LEAVING` ends."""
 
     @property
-    def inside(self) -> bool:
+    def is_member(self) -> bool:
         """Whether this node is a member and publishes its own documents."""
         return self.state in (State.SETTLING, State.ACTIVE)
 
@@ -52,10 +50,6 @@ class Progress:
         assert state in NEXT[self.state], f"from {self.state} to {state}"
         self.state = state
 
-    def settled(self, schedule: Schedule) -> bool:
+    def has_settled(self, schedule: Schedule) -> bool:
         """Whether `SETTLING` has lasted long enough."""
         return self.state is State.SETTLING and schedule.is_due(self.settled_at)
-
-    def stopped(self, schedule: Schedule) -> bool:
-        """Whether the news of a leave has had time to spread."""
-        return schedule.is_due(self.stop_at)

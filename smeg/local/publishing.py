@@ -7,11 +7,9 @@ state. Then the node publishes nothing for a while.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import IPv6Address
 from random import Random
-from typing import Any
 
 from smeg import messages as m
 from smeg.core import Message
@@ -21,14 +19,14 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record, Standing
 from smeg.documents.signing import Document
 from smeg.local.advertisements import OwnAdvertisements
-from smeg.local.namesakes import OwnNamesakes
 from smeg.local.progress import Progress
 from smeg.local.record import OwnRecordWriter
 from smeg.local.relay import OwnRelay
 from smeg.local.remembered import Remembered
 from smeg.local.saving import Purpose, Saving
-from smeg.local.second_daemon import CODE, SecondDaemon
+from smeg.local.second_daemon import SecondDaemon
 from smeg.local.settings import Keys, MeshSettings, Wish
+from smeg.membership.namesakes import NameConflictCheck
 from smeg.model.enforced_rules import body as body_of_rules
 from smeg.model.members import Members
 from smeg.model.role_reasons import CHOSEN, METERED
@@ -49,16 +47,14 @@ class Publishing:
         self._saving = saving
         self._writer: OwnRecordWriter | None = None
         self._relay = OwnRelay(node)
-        self._namesakes = OwnNamesakes(node)
-        self._second = SecondDaemon(mesh.name)
+        self._name_check = NameConflictCheck(node)
+        self._second_daemon = SecondDaemon(mesh.id, mesh.name)
         self._republish_at = 0.0
-        self._ports_known = False
+        self._port_mapping_done = False
         """Whether the attempt to open ports on the router is over, with or without success."""
         self.settings = settings
         self.advertisements = OwnAdvertisements(mesh.id, node, keys.identity)
-        self.awaited: tuple[int, Mapping[str, Any]] | None = None
-        """The request that is answered once the next annexes are on disk: its ticket, and the answer."""
-        self.waits = False
+        self.paused = False
         """Whether nothing may be published yet, because other members may know newer documents of this node."""
         self._members = Members()
         """All members with the records that others know, this node included. They may arrive before the device is
@@ -77,7 +73,7 @@ class Publishing:
         return self.writer.record
 
     @property
-    def carries_devices(self) -> bool:
+    def has_static_clients(self) -> bool:
         """Whether devices without a daemon are reached through this node."""
         return bool(self._saving.stored.statics)
 
@@ -86,26 +82,26 @@ class Publishing:
         """The address of this node in the mesh."""
         return overlay_address(self._mesh, self.writer.standing.wireguard, self.record.collision)
 
-    def certify(self, standing: Standing) -> None:
+    def use_certificate(self, standing: Standing) -> None:
         """Use another certificate from now on. The next record names it."""
         self.writer.standing = standing
-        self._identify()
+        self._apply_settings()
 
     # Beginning.
 
-    def resume(self, known: Remembered, lost: Random | None, now: float) -> None:
-        """Continue from what is on disk. `lost` is given if there must have been a record, even if none is found."""
+    def resume(self, known: Remembered, random: Random | None, now: float) -> None:
+        """Continue from what is on disk. `random` is given if there must have been a record, even if none is found."""
         if known.record is not None and known.record.client not in (CHOSEN, METERED):
-            # The result from before this start holds until others find something else.
+            # The result from before this start holds until a new test contradicts it.
             self.settings = replace(self.settings, found=known.record.client)
         if known.record is not None:
-            self.settings = replace(self.settings, translated=self.settings.translated_before(known.record))
+            self.settings = replace(self.settings, translated=self.settings.nat_address_in(known.record))
         writer = self._new_writer(known.standing)
         if known.record is not None:
             writer.resume(known.record)
-            self._namesakes.resume(known.record)
-        elif lost is not None:
-            writer.lost(lost)
+            self._name_check.resume(known.record.name)
+        elif random is not None:
+            writer.resume_without_record(random)
         # After a restore from a backup, others know newer records than the disk has.
         writer.see(self._members)
         self.advertisements.begin(writer, known.annexes, now)
@@ -115,7 +111,7 @@ class Publishing:
         writer = self._new_writer(standing)
         if counter:
             # Everything that this node published back then is void.
-            writer.go_on_above(counter)
+            writer.raise_counter(counter)
             writer.raise_floor(counter + 1)
         self.advertisements.begin(writer, (), now)
 
@@ -127,21 +123,21 @@ class Publishing:
 
     def admitted(self, now: float) -> None:
         """The first record is on disk: from now on this node publishes its own documents."""
-        self._second.begin(now)
+        self._second_daemon.begin(now)
         self._republish_at = now + REPUBLISH_AFTER
 
     # Changes of the contents.
 
-    def hear(self, message: Message, now: float) -> None:
+    def update(self, message: Message, now: float) -> None:
         match message:
             case m.MembersChanged():
                 self._members = message.members
                 self._relay.hear(message)
                 if self._writer is not None and self._writer.see(message.members):
-                    self._second.contradicted(now)
+                    self._second_daemon.note_conflict(now)
             case m.AdvertisementsChanged() | m.AnnexesChanged():
-                if self.advertisements.hear(message, now) and self._second.settled(now):
-                    self._second.contradicted(now)
+                if self.advertisements.hear(message, now) and self._second_daemon.is_past_startup(now):
+                    self._second_daemon.note_conflict(now)
             case m.LivenessChanged() | m.RoutesChanged() | m.PathsChanged() | m.TunnelsSeen():
                 self._relay.hear(message)
             case m.SelfConfigured():
@@ -149,42 +145,44 @@ class Publishing:
             case m.RulesEnforced():
                 self.advertisements.enforce(body_of_rules(message.version, message.problem))
             case m.PortsOpened():
-                self._ports_known = True
+                self._port_mapping_done = True
                 self.settings = replace(self.settings, opened=message.places, provisional=False)
-                self._identify()
+                self._apply_settings()
 
-    def _configure(self, said: m.SelfConfigured) -> None:
+    def _configure(self, message: m.SelfConfigured) -> None:
         self.settings = replace(
             self.settings,
-            name=said.name,
-            gossip=said.gossip,
-            keepalive=said.keepalive,
-            provisional=said.provisional and not self._ports_known,
-            role=Wish(said.role),
+            name=message.name,
+            gossip=message.gossip,
+            keepalive=message.keepalive,
+            provisional=message.provisional and not self._port_mapping_done,
+            role=Wish(message.role),
         )
-        self._identify()
+        self._apply_settings()
 
-    def listen(self, port: int, relays: bool) -> None:
+    def set_listen_port(self, port: int, relays: bool) -> None:
         """WireGuard listens on this port from now on. `relays`: whether this host can pass on encrypted packets."""
         self._saving.port = port
         self.settings = replace(self.settings, relays=relays)
-        self._identify()
+        self._apply_settings()
 
-    def find(self, reason: str, translated: str = "") -> None:
-        """Take in what others have found. `reason` has the protocols by which they cannot dial this node, and is empty
-        if they can. `translated` is the address at which a NAT forwards packets to this node, if there is one."""
+    def set_reachability(self, reason: str, translated: str = "") -> None:
+        """Set the result of the reachability tests. `reason` has the protocols by which others cannot dial this node,
+        and is empty if they can. `translated` is the address at which a NAT forwards packets to this node, if there is
+        one."""
         if (reason, translated) != (self.settings.found, self.settings.translated):
             self.settings = replace(self.settings, found=reason, translated=translated)
-            self._identify()
+            self._apply_settings()
 
-    def _identify(self) -> None:
+    def _apply_settings(self) -> None:
+        """Put the current name, role and endpoints into the next record."""
         if self._writer is not None:
             wanted = self.settings.own_record(self._writer.standing.role, self._saving.port)
-            self._writer.identify(wanted, self.settings.provisional)
+            self._writer.set_identity(wanted, self.settings.provisional)
 
-    def say(self, card: Card, now: float) -> Document:
+    def write_card(self, card: Card, now: float) -> Document:
         """Write a record with this card, to be published at once. Raises `LocalError` if the card does not fit."""
-        self.writer.say(card)
+        self.writer.set_card(card)
         document = self.writer.revise()
         assert document is not None, "the card has changed"
         self._republish_at = now + REPUBLISH_AFTER
@@ -195,23 +193,20 @@ class Publishing:
     def save_annexes(self, schedule: Schedule) -> list[Message]:
         """Save the annexes that have changed, if it is time to publish them."""
         documents = self.advertisements.revise(schedule.now) if schedule.is_due(self._annexes_at()) else ()
-        if not documents:
-            return []
-        ticket, answer = self.awaited or (None, None)
-        self.awaited = None
-        return self._saving.keep_own(Purpose.ANNEXES, documents, schedule.now, ticket, answer)
+        return self._saving.save_annexes(documents, schedule.now) if documents else []
 
     def save_record(self, schedule: Schedule) -> list[Message]:
         """Save the record if it has changed and it is time to publish it."""
         if self._writer is None:
             return []
         self._relay.settle(self._writer, schedule)
-        self._namesakes.settle(self._writer, self._members, schedule)
+        if (namesakes := self._name_check.poll(self._writer.wanted.name, self._members, schedule)) is not None:
+            self._writer.set_namesakes(namesakes)
         document = self._writer.revise() if schedule.is_due(self._record_at()) else None
         if document is None:
             return []
         self._republish_at = schedule.now + REPUBLISH_AFTER
-        return self._saving.keep_own(Purpose.RECORD, (document.raw,), schedule.now)
+        return self._saving.save_documents(Purpose.RECORD, (document.raw,), schedule.now)
 
     def alarms(self, schedule: Schedule) -> list[Message]:
         """Problems for the user: a document could not be published, or a second daemon is running."""
@@ -219,21 +214,18 @@ class Publishing:
         if self.advertisements.room_again:
             self.advertisements.room_again = False
             out.append(m.AlarmOver(self._mesh, "too-many-offers"))
-        problem, over = self._second.news(schedule)
-        out += [m.Alarm(self._mesh, problem)] if problem is not None else []
-        out += [m.AlarmOver(self._mesh, CODE)] if over else []
-        return out
+        return out + self._second_daemon.alarms(schedule)
 
     def _record_at(self) -> float | None:
         """When to write the next record. None if nothing has changed, or if the last one is not on disk yet."""
         if self._writer is None or not self._writer.has_news() or not self._may_publish():
             return None
-        return 0.0 if self._writer.has_moved() else max(self._republish_at, self._second.quiet_until)
+        return 0.0 if self._writer.has_changed_relay() else max(self._republish_at, self._second_daemon.quiet_until)
 
     def _annexes_at(self) -> float | None:
         """When to write the next annexes. None if nothing has changed, or if the last documents are not on disk yet."""
         due = self.advertisements.due() if self._may_publish() else None
-        return max(due, self._second.quiet_until) if due is not None else None
+        return max(due, self._second_daemon.quiet_until) if due is not None else None
 
     def _may_publish(self) -> bool:
-        return self._progress.inside and not self.waits and not self._saving.publishes()
+        return self._progress.is_member and not self.paused and not self._saving.has_documents_to_publish()

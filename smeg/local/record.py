@@ -24,7 +24,7 @@ LOST_STEP = 2**20
 before."""
 
 
-def said_by(record: Record) -> OwnRecord:
+def contents_of(record: Record) -> OwnRecord:
     """The contents of a record, as its node has written them."""
     return OwnRecord(
         record.name,
@@ -43,11 +43,11 @@ def said_by(record: Record) -> OwnRecord:
     )
 
 
-def said_again(record: Record, identity: Secret, random: Random) -> Document:
+def resigned_far_ahead(record: Record, identity: Secret, random: Random) -> Document:
     """The same record with a counter far above any that its node may have used since. `identity` is the node's secret
     key."""
     counter = record.counter + LOST_STEP * random.randint(1, 1000)
-    return seal_record(record.mesh, said_by(record), counter, record.credential, identity, record.node)
+    return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
 
 class OwnRecordWriter:
@@ -67,7 +67,7 @@ class OwnRecordWriter:
         self.record: Record | None = None
         """The newest record, on disk or about to be saved."""
         self.counter = 0
-        self._seen = b""
+        self._last_foreign_hash = b""
         """The hash of the newest record of this node that others knew and that was not written here."""
 
     @property
@@ -82,7 +82,7 @@ class OwnRecordWriter:
     def resume(self, record: Record) -> None:
         """Continue with a record that is on disk."""
         self.counter = max(self.counter, record.counter)
-        said = said_by(record)
+        contents = contents_of(record)
         via = record.via if self.role is Role.CLIENT else ()
         namesakes = record.namesakes if record.name == self._wanted.name else ()
         self._wanted = replace(
@@ -90,12 +90,12 @@ class OwnRecordWriter:
         )
         if self._provisional and record.gossip and self._wanted.gossip:
             port = self._wanted.wireguard[0].port if self._wanted.wireguard else 0
-            wireguard = tuple(replace(place, port=port or place.port) for place in record.wireguard)
+            wireguard = tuple(replace(endpoint, port=port or endpoint.port) for endpoint in record.wireguard)
             self._wanted = replace(self._wanted, gossip=record.gossip, wireguard=wireguard)
-        self._written = (said, record.credential)
+        self._written = (contents, record.credential)
         self.record = record
 
-    def lost(self, random: Random) -> None:
+    def resume_without_record(self, random: Random) -> None:
         """Continue without a record, although there was one before the database was lost."""
         self.counter = LOST_STEP * random.randint(1, 1000)
 
@@ -112,7 +112,7 @@ class OwnRecordWriter:
         self.counter += 1
         return self.counter
 
-    def go_on_above(self, counter: int) -> None:
+    def raise_counter(self, counter: int) -> None:
         """Use only higher counters from now on, because this node has used this one before."""
         self.counter = max(self.counter, counter)
 
@@ -120,7 +120,7 @@ class OwnRecordWriter:
         """Whether the contents have changed since the newest record."""
         return self._written != (self._wanted, self.standing.credential)
 
-    def has_moved(self) -> bool:
+    def has_changed_relay(self) -> bool:
         """Whether the newest record names a relay that this node no longer uses."""
         return self.record is not None and self.record.via[:1] not in ((), self._wanted.via[:1])
 
@@ -137,22 +137,21 @@ class OwnRecordWriter:
         return document
 
     def see(self, members: Members) -> bool:
-        """Learn from what others know: a newer record of this node, or a member with a lower key at the same address.
-        Returns whether there is a newer record that was not seen before."""
+        """Adapt to the records that others know: a newer record of this node, or a member with a lower key at the same
+        address. Returns whether there is a newer record that was not known here."""
         own = members.get(self.standing.node)
         if own is None:
             return False
         newer = self._is_newer(own.record)
+        is_unexpected = newer and own.record.hash != self._last_foreign_hash
         if newer:
-            self.go_on_above(own.record.counter)
+            self.raise_counter(own.record.counter)
             self._written = None
-        surprised = newer and own.record.hash != self._seen
-        if newer:
-            self._seen = own.record.hash
+            self._last_foreign_hash = own.record.hash
         self.raise_floor(own.record.floor)
         if members.at(own.address) != self.standing.node:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
-        return surprised
+        return is_unexpected
 
     def _is_newer(self, known: Record) -> bool:
         """Whether a record of this node that others know takes precedence over the newest one here. If both have the
@@ -163,7 +162,7 @@ class OwnRecordWriter:
             return known.hash != self.record.hash
         return known.counter > self.record.counter
 
-    def identify(self, wanted: OwnRecord, provisional: bool = False) -> None:
+    def set_identity(self, wanted: OwnRecord, provisional: bool = False) -> None:
         """Take over the name, the endpoints and the kind of client from `wanted`. With `provisional`, endpoints that
         are known already stay."""
         before = self._wanted
@@ -179,15 +178,15 @@ class OwnRecordWriter:
         """Set the peers with which a client wants tunnels. Its relay comes first."""
         self._wanted = replace(self._wanted, via=via)
 
-    def name_after(self, namesakes: tuple[NodeKey, ...]) -> None:
+    def set_namesakes(self, namesakes: tuple[NodeKey, ...]) -> None:
         """Set the members that had the name of this node before it did."""
         self._wanted = replace(self._wanted, namesakes=namesakes)
 
-    def attend(self, attendance: bytes) -> None:
-        """Set the members that this node has seen lately: see `smeg.documents.attendance`."""
+    def set_attendance(self, attendance: bytes) -> None:
+        """Set the members that this node has seen recently: see `smeg.documents.attendance`."""
         self._wanted = replace(self._wanted, attendance=attendance)
 
-    def say(self, card: Card) -> None:
+    def set_card(self, card: Card) -> None:
         """Put this card into the next record. Raises `LocalError` if it does not fit."""
         wanted = replace(self._wanted, card=card)
         standing = self.standing
@@ -197,7 +196,7 @@ class OwnRecordWriter:
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
         self._wanted = wanted
 
-    def unsay(self, card: Card) -> None:
+    def revert_card(self, card: Card) -> None:
         """The newest record could not be saved. The next one has this earlier card again."""
         self._wanted = replace(self._wanted, card=card)
         self._written = None

@@ -1,9 +1,9 @@
 """Replaces the WireGuard key of this node when its user asks for it.
 
 The node makes a new key and asks in an annex for a certificate that names it. An admin's daemon signs one (`renewing`).
-Then the node saves the certificate together with both keys, and its actors start again from what is on disk. So it
-makes no difference whether the daemon is killed in between. For a while the node has an interface for each of the two
-keys.
+When `own_certificate` has found it, the node saves it with both keys, and its actors start again from what is on disk.
+So it makes no difference whether the daemon is killed in between. For a while the node has an interface for each of the
+two keys.
 
 If somebody has stolen the former key, the user can end it early. Then the node asks for a certificate that does not
 name it.
@@ -20,51 +20,48 @@ from smeg.core import Message
 from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import Entropy, NodeKey, new_secret, x25519_public
+from smeg.documents.keys import Entropy, Secret, new_secret, x25519_public
 from smeg.documents.records import Standing
 from smeg.errors import LocalError
 from smeg.local.authority import whole
 from smeg.local.neighbours import Neighbours
 from smeg.local.publishing import Publishing
 from smeg.local.renewing import Renewing
-from smeg.local.saving import Purpose, Saving
-from smeg.local.settings import Keys
+from smeg.local.saving import OnFailed, Purpose, Saving
 from smeg.model.new_keys import MAX_OVERLAP, SPEAKS, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
 DAY = 24 * 3600
-LOOK_EVERY = 30.0
-"""seconds between two looks whether the former key can be forgotten."""
-KEPT = 120
+CHECK_INTERVAL = 30.0
+"""seconds between two checks whether the former key can be forgotten."""
+KEEP_FORMER_KEY = 120
 """seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
 
 
 class Rekeying:
-    """`node` is this node. `wall` gives seconds since 1970."""
+    """`curve` is this node's secret CURVE key. `wall` gives seconds since 1970."""
 
     def __init__(
         self,
-        node: NodeKey,
-        keys: Keys,
-        neighbours: Neighbours,
+        curve: Secret,
+        directory: Neighbours,
         renewing: Renewing,
         publishing: Publishing,
         saving: Saving,
         entropy: Entropy,
         wall: Callable[[], int],
     ) -> None:
-        self._node = node
-        self._keys = keys
-        self._neighbours = neighbours
+        self._curve = curve
+        self._directory = directory
         self._renewing = renewing
         self._publishing = publishing
         self._saving = saving
         self._entropy = entropy
         self._wall = wall
-        self._look_at = 0.0
+        self._check_at = 0.0
 
-    def ask(self) -> None:
+    def publish_request(self) -> None:
         """Publish an annex that asks for a certificate with the planned key, or for one without the former key if that
         is to end early. If neither is wanted, withdraw the annex."""
         stored = self._saving.stored
@@ -73,7 +70,7 @@ class Rekeying:
             wanted = PlannedKey(stored.wireguard, 0)
         body = b""
         if wanted is not None:
-            proof = prove_keys(stored.id, self._node, wanted.secret, self._keys.curve)
+            proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._curve)
             body = KeyRequest(x25519_public(wanted.secret), proof, self._saving.port, wanted.overlap).body()
         self._publishing.advertisements.plan(body)
 
@@ -82,30 +79,31 @@ class Rekeying:
         kept, signed = self._saving.stored.former, self._publishing.writer.standing.former
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
-    def plan(self, request: m.Request, now: float) -> list[Message]:
+    def rotate_key(self, request: m.Request, now: float) -> list[Message]:
         """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
         stored = self._saving.stored
-        if self._saving.waits_for(Purpose.KEYS) or self._saving.waits_for(Purpose.REKEYED):
+        if self._saving.is_pending(Purpose.KEY_PLAN, Purpose.NEW_KEY):
             raise LocalError("busy", "another change of the key is still being saved", "try again in a moment")
         if request.arguments.get("end_old") is True:
             return self._end_former(request, now)
         overlap = whole(request.arguments, "overlap", DAY, 0, MAX_OVERLAP)
         if stored.planned is not None:
-            signer = self._renewing.signer()
+            signer = self._renewing.signer_name()
             return [m.Reply(request.ticket, {**self._answer(stored, stored.planned, signer), "already": True})]
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
             hint = "remove them first (`smeg-cli delete-static`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
-            message = f"the key was replaced lately, and the former one counts for {self._left(stored.former)} more"
+            message = (
+                f"the key was replaced lately, and the former one counts for {self._time_left(stored.former)} more"
+            )
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
-        signer = self._renewing.signer()
+        signer = self._renewing.signer_name()
         planned = PlannedKey(new_secret(self._entropy), overlap)
-        changed = replace(stored, planned=planned, documents=())
-        answer = self._answer(stored, planned, signer)
-        return self._saving.keep_mesh(Purpose.KEYS, changed, now, (), request.ticket, answer)
+        reply = m.Reply(request.ticket, self._answer(stored, planned, signer))
+        return self._save_plan(replace(stored, planned=planned), now, reply)
 
     def _end_former(self, request: m.Request, now: float) -> list[Message]:
         """End the former key early, as the user asks. Raises `LocalError`."""
@@ -118,13 +116,20 @@ class Rekeying:
             "mesh": stored.name,
             "address": str(self._publishing.address),
             "former": str(overlay_address(stored.id, former.public)),
-            "signer": self._renewing.signer(),
+            "signer": self._renewing.signer_name(),
         }
-        changed = replace(stored, former=replace(former, until=min(former.until, wall)), documents=())
-        return self._saving.keep_mesh(Purpose.KEYS, changed, now, (), request.ticket, answer)
+        changed = replace(stored, former=replace(former, until=min(former.until, wall)))
+        return self._save_plan(changed, now, m.Reply(request.ticket, answer))
+
+    def _save_plan(self, changed: StoredMesh, now: float, reply: m.Reply | None = None) -> list[Message]:
+        def saved(now: float) -> list[Message]:
+            self.publish_request()
+            return []
+
+        return self._saving.save_files(Purpose.KEY_PLAN, changed, now, reply=reply, on_saved=saved)
 
     def _answer(self, stored: StoredMesh, planned: PlannedKey, signer: str) -> dict[str, Any]:
-        old = [member.record.name for member in self._neighbours.members() if member.record.protocol < SPEAKS]
+        old = [member.record.name for member in self._directory.members() if member.record.protocol < SPEAKS]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),
@@ -134,13 +139,15 @@ class Rekeying:
             "only_new": old,
         }
 
-    def _left(self, former: KeptKey) -> str:
+    def _time_left(self, former: KeptKey) -> str:
         seconds = former.until - self._wall()
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
-    def begin(self, admission: tuple[bytes, ...], standing: Standing, now: float) -> list[Message]:
-        """An admin has signed a certificate for the planned key. Save it with both keys. The save has
-        `Purpose.REKEYED`."""
+    def switch_key(
+        self, admission: tuple[bytes, ...], standing: Standing, now: float, on_failed: OnFailed
+    ) -> list[Message]:
+        """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
+        mesh restarted."""
         stored = self._saving.stored
         assert stored.planned is not None
         until = standing.former.until if standing.former is not None else self._wall()
@@ -151,16 +158,23 @@ class Rekeying:
             interface=interface_name(stored.name, stored.id, {stored.interface}),
             planned=None,
             former=KeptKey(stored.wireguard, stored.interface, self._saving.port, until),
-            documents=admission,
         )
-        return self._saving.keep_mesh(Purpose.REKEYED, changed, now)
+        return self._saving.save_files(
+            Purpose.NEW_KEY,
+            changed,
+            now,
+            unpublished=admission,
+            on_saved=lambda _: [m.MeshRekeyed(stored.id)],
+            on_failed=on_failed,
+        )
 
-    def tick(self, schedule: Schedule) -> list[Message]:
+    def forget_former_key(self, schedule: Schedule) -> list[Message]:
         """Forget the former key some time after its end."""
         stored = self._saving.stored
-        if stored.former is None or not schedule.is_due(self._look_at):
+        if stored.former is None or not schedule.is_due(self._check_at):
             return []
-        self._look_at = schedule.now + LOOK_EVERY
-        if self._wall() < stored.former.until + KEPT or self._ends_early() or self._saving.waits_for(Purpose.KEYS):
+        self._check_at = schedule.now + CHECK_INTERVAL
+        is_needed = self._wall() < stored.former.until + KEEP_FORMER_KEY or self._ends_early()
+        if is_needed or self._saving.is_pending(Purpose.KEY_PLAN):
             return []
-        return self._saving.keep_mesh(Purpose.KEYS, replace(stored, former=None, documents=()), schedule.now)
+        return self._save_plan(replace(stored, former=None), schedule.now)

@@ -37,7 +37,7 @@ def about(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
 
 def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembered:
     """Read what is on disk about `node` in its mesh. Raises `RemoteError` if its admission proves nothing."""
-    standing = proven(stored.id, stored.admission, verifier)
+    standing = verify_admission(stored.id, stored.admission, verifier)
     own = [
         statement
         for statement in map(verifier.read, stored.documents)
@@ -46,22 +46,22 @@ def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembere
     records = [statement for statement in own if isinstance(statement, Record)]
     annexes = tuple(statement for statement in own if isinstance(statement, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
-    return Remembered(standing, newest, annexes, _left(own, standing))
+    return Remembered(standing, newest, annexes, _has_left(own, standing))
 
 
-def _left(own: Iterable[Record | Remove | Annex], standing: Standing) -> bool:
+def _has_left(own: Iterable[Record | Remove | Annex], standing: Standing) -> bool:
     ends = (end for end in own if isinstance(end, Remove) and end.serial >= standing.serial)
     return isinstance(next(ends, None), Leave)
 
 
-def proven(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> Standing:
+def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> Standing:
     """The standing that an admission proves. Its last document is the credential. Raises `RemoteError`."""
-    advertised: dict[bytes, Certificate] = {}
+    certificates: dict[bytes, Certificate] = {}
     last = b""
     for raw in admission:
         statement = verifier.read(raw)
         if isinstance(statement, (Record, Remove, Annex)):
             raise RemoteError("malformed", "an admission must hold only certificates")
-        advertised[statement.document.hash] = statement
+        certificates[statement.document.hash] = statement
         last = statement.document.hash
-    return Chain(mesh, verifier).establish(last, advertised)
+    return Chain(mesh, verifier).establish(last, certificates)

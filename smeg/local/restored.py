@@ -1,9 +1,9 @@
-"""A node whose state was restored from a backup: it takes back what it has published since, and takes the place of the
+"""A node whose state was restored from a backup: it takes back what it has published since, and replaces the
 machine that the backup comes from.
 
 The other members know the newest record and annexes of this node. So it waits for these before it publishes anything.
 Then it says in an annex when it was restored. A daemon that finds a later time there than its own runs with an older
-copy of the state, and ends its membership. This file sends nothing.
+copy of the state, and ends its membership.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import Record, read_record
 from smeg.errors import Problem
+from smeg.local.contacts import introduce
 from smeg.local.progress import Progress
 from smeg.local.publishing import Publishing
-from smeg.local.record import said_again
+from smeg.local.record import resigned_far_ahead
 from smeg.local.saving import Purpose, Saving
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.restored import LABEL, REPLACED, body, restored_at
@@ -31,6 +32,8 @@ LONGEST = 10.0
 """seconds to wait for documents that are newer than the backup."""
 QUIET = 1.0
 """seconds to wait for more of them after the last one."""
+INTRODUCE_TO = 2
+"""How many contacts learn at once that this node was restored."""
 
 
 class Restored:
@@ -48,15 +51,15 @@ class Restored:
         """The newest record of this node that the members know."""
         self._annexes: Mapping[str, Annex] = {}
         """The annexes of this node that the members know, by label."""
-        self._until = 0.0
+        self._wait_until = 0.0
 
     def begin(self, now: float) -> float:
         """Returns until when this node waits for the others, at the latest."""
-        self._publishing.waits = self._saving.stored.stale
-        self._until = now + LONGEST if self._publishing.waits else now
-        return self._until
+        self._publishing.paused = self._saving.stored.stale
+        self._wait_until = now + LONGEST if self._publishing.paused else now
+        return self._wait_until
 
-    def hear(self, message: Message, now: float) -> None:
+    def update(self, message: Message, now: float) -> None:
         before = self._record, self._annexes
         match message:
             case m.MembersChanged():
@@ -64,18 +67,18 @@ class Restored:
                 self._record = own.record if own is not None else None
             case m.AnnexesChanged():
                 self._annexes = message.annexes.get(self._node, {})
-        if self._publishing.waits and self._progress.inside and before != (self._record, self._annexes):
-            self._progress.settled_at = min(self._until, now + QUIET)
+        if self._publishing.paused and self._progress.is_member and before != (self._record, self._annexes):
+            self._progress.settled_at = min(self._wait_until, now + QUIET)
 
     def replaced(self) -> Problem | None:
         """The problem, if this node's state was restored on another machine."""
         stored = self._saving.stored
-        if stored.stale or self._latest() <= stored.restored:
+        if stored.stale or self._last_restored_at() <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
         return Problem(REPLACED, message, "to add this machine as another member, run `smeg-cli up CODE` here")
 
-    def _latest(self) -> int:
+    def _last_restored_at(self) -> int:
         """When the state of this node was restored last, as far as the members know."""
         return restored_at(self._annexes[LABEL].body) if LABEL in self._annexes else 0
 
@@ -83,24 +86,31 @@ class Restored:
         """Take back the description and the devices that the others know, and publish from now on."""
         advertisements, stored = self._publishing.advertisements, self._saving.stored
         out: list[Message] = []
-        if self._publishing.waits:
-            self._publishing.waits = False
+        if self._publishing.paused:
+            self._publishing.paused = False
             writer, record = self._publishing.writer, self._publishing.record
             if self._record is not None and self._record.counter > record.counter:
                 record = self._record
-            again = said_again(record, self._identity, random)
-            writer.resume(read_record(again))
-            writer.say(record.card)
+            resigned = resigned_far_ahead(record, self._identity, random)
+            writer.resume(read_record(resigned))
+            writer.set_card(record.card)
             if EVICTED in self._annexes:
                 advertisements.evict(self._annexes[EVICTED].body)
             stored = replace(
                 stored,
                 card=record.card,
                 statics=read_body(self._annexes[STATIC].body) if STATIC in self._annexes else stored.statics,
-                restored=max(stored.restored, self._latest() + 1),
+                restored=max(stored.restored, self._last_restored_at() + 1),
                 stale=False,
-                documents=(again.raw,),
             )
-            out = self._saving.keep_mesh(Purpose.RESTORED, stored, now, (again.raw,))
+            out = self._saving.save_files(
+                Purpose.RESTORED, stored, now, publish=(resigned.raw,), on_saved=self._introduce
+            )
         advertisements.restore(body(stored.restored))
         return out
+
+    def _introduce(self, now: float) -> list[Message]:
+        """If this node was evicted after the backup, it learns that only from a member to which it introduces
+        itself."""
+        stored = self._saving.stored
+        return introduce(stored, self._publishing.record, stored.contacts[:INTRODUCE_TO])

@@ -1,17 +1,14 @@
-"""The data that the store keeps for this node's own part in a mesh: the mesh's files, and the saves that it has not
-confirmed yet.
+"""Saves this node's changes in one mesh, and publishes its documents once they are on disk.
 
-A document to be published is attached to its save. It is handed back only when the store has answered, so it is on disk
-before it is sent to anyone. A save without an answer is repeated, which is harmless. `core.Mesh` decides what follows
-from an answer.
+A document is sent to nobody before the store has confirmed it, so its counter never goes back. A save without an answer
+is repeated, which is harmless. The caller of a save says in callbacks what follows from its success or failure.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from enum import Enum
-from typing import Any
+from enum import Enum, auto
 
 from smeg import messages as m
 from smeg.core import Message
@@ -22,56 +19,52 @@ from smeg.schedule import Schedule
 SAVE_AGAIN = 5.0
 """seconds after which a save is repeated if the store has not answered, or has failed to write something that must not
 be lost."""
+ROLLED_BACK = "card", "admission", "wireguard", "interface", "planned", "former", "root_seed", "statics"
+"""The fields of `StoredMesh` that get their earlier values back if a change cannot be written."""
+
+OnSaved = Callable[[float], list[Message]]
+"""Takes the time, and returns the messages to send."""
+OnFailed = Callable[[Problem, float], list[Message]]
 
 
 class Purpose(Enum):
-    ENTRY = "entry"
-    """The mesh's files and this node's record. Nothing is published before they are saved."""
-    RECORD = "record"
-    """A newer record of this node. No request waits for it, but it has to be published in the end."""
-    ANNEXES = "annexes"
-    """Newer annexes of this node. They have to be published in the end, too."""
-    CONTACTS = "contacts"
-    """The addresses of peers, for the next start. If they cannot be saved, the next look collects them again."""
-    CARD = "card"
-    """The description of this node by its user, and the record that contains it. A request waits for it."""
-    STATICS = "statics"
-    """The devices without a daemon that this node vouches for. A request waits for it."""
-    RESTORED = "restored"
-    """The description and the devices that the other members still knew after this node was restored from a backup."""
-    EVICT = "evict"
-    """Documents that an admin signs about others. Mostly a request waits for them."""
-    CERTIFICATE = "certificate"
-    """A newer certificate of this node, and the record that names it."""
-    KEYS = "keys"
+    """The subject of a save. Callers use it to find out whether an earlier change of the same thing is pending."""
+
+    ENTRY = auto()
+    """The mesh's files and this node's first record after a start."""
+    RECORD = auto()
+    ANNEXES = auto()
+    CONTACTS = auto()
+    CARD = auto()
+    STATIC_CLIENTS = auto()
+    RESTORED = auto()
+    """The state that other members still knew after this node was restored from a backup."""
+    ADMIN_DOCUMENTS = auto()
+    CERTIFICATE = auto()
+    KEY_PLAN = auto()
     """A new WireGuard key is planned, or the former one is ended or forgotten."""
-    REKEYED = "rekeyed"
-    """The new WireGuard key of this node, and the certificate that names it. Then the actors of the mesh start
-    again."""
-    ROOT = "root"
-    """The root key is saved on this node, or deleted. A request waits for it."""
-    LEAVE = "leave"
-    """This node leaves the mesh. A request waits for it, and afterwards the mesh ends on this node."""
+    NEW_KEY = auto()
+    ROOT_KEY = auto()
+    LEAVE = auto()
+
+
+RETRIED = frozenset({Purpose.RECORD, Purpose.ANNEXES, Purpose.RESTORED})
+"""Saves that are repeated until they succeed. All others are rolled back if they fail."""
 
 
 @dataclass(frozen=True, slots=True)
-class Save:
-    """One request to the store."""
-
+class _PendingSave:
     purpose: Purpose
     message: m.SaveMesh | m.SaveOwn
     before: StoredMesh
-    """The contents of the mesh's files before this save."""
-    publish: tuple[bytes, ...] = ()
-    """The documents to publish once they are on disk."""
-    request: int | None = None
-    """The ticket of the request that waits for this save, if there is one."""
-    result: Mapping[str, Any] | None = None
-    """The answer to that request once this is on disk. None if it is answered elsewhere."""
+    publish: tuple[bytes, ...]
+    reply: m.Reply | None
+    on_saved: OnSaved | None
+    on_failed: OnFailed | None
 
 
 class Saving:
-    """`stored` are the contents of the files of one mesh, as they will be once everything is saved."""
+    """`stored` has the contents of the files of one mesh, as they will be once everything is saved."""
 
     def __init__(self, stored: StoredMesh) -> None:
         self.stored = stored
@@ -79,108 +72,135 @@ class Saving:
         """The port on which WireGuard listens now. It differs from the mesh's own port while another program uses
         that."""
         self._ticket = 0
-        self._open: dict[int, Save] = {}
-        self._again_at: float | None = None
-        self._refused: dict[int, Problem] = {}
-        """Why the store could not write something that is written again, by ticket."""
+        self._pending: dict[int, _PendingSave] = {}
+        self._failures: dict[int, Problem] = {}
+        """Why pending saves have failed so far, by ticket."""
+        self._retry_at: float | None = None
+        self._annexes_reply: m.Reply | None = None
 
-    def keep_mesh(
+    # Starting a save.
+
+    def save_files(
         self,
         purpose: Purpose,
-        stored: StoredMesh,
+        changed: StoredMesh,
         now: float,
+        *,
         publish: tuple[bytes, ...] = (),
-        request: int | None = None,
-        result: Mapping[str, Any] | None = None,
+        unpublished: tuple[bytes, ...] = (),
+        reply: m.Reply | None = None,
+        on_saved: OnSaved | None = None,
+        on_failed: OnFailed | None = None,
     ) -> list[Message]:
-        """Save these files and documents of the mesh, then publish `publish`."""
-        before, self.stored = self.stored, stored
+        """Save the mesh's files with the documents `publish` and `unpublished`. Then publish the former, and send
+        `reply`. If the save fails, the reply carries the problem instead."""
+        before, self.stored = self.stored, replace(changed, documents=(*publish, *unpublished))
         self._ticket += 1
-        message = m.SaveMesh(stored, self._ticket, before.root_seed is not None and stored.root_seed is None)
-        return self._ask(Save(purpose, message, before, publish, request, result), now)
+        forget_root = before.root_seed is not None and changed.root_seed is None
+        message = m.SaveMesh(self.stored, self._ticket, forget_root)
+        return self._start(_PendingSave(purpose, message, before, publish, reply, on_saved, on_failed), now)
 
-    def keep_own(
+    def save_documents(
         self,
         purpose: Purpose,
         documents: tuple[bytes, ...],
         now: float,
-        request: int | None = None,
-        result: Mapping[str, Any] | None = None,
+        *,
+        reply: m.Reply | None = None,
+        on_saved: OnSaved | None = None,
+        on_failed: OnFailed | None = None,
     ) -> list[Message]:
-        """Save documents that this node has signed, then publish them."""
+        """Save documents that this node has signed. Then publish them, and send `reply`."""
         self._ticket += 1
         message = m.SaveOwn(self.stored.id, documents, self._ticket)
-        return self._ask(Save(purpose, message, self.stored, documents, request, result), now)
+        return self._start(_PendingSave(purpose, message, self.stored, documents, reply, on_saved, on_failed), now)
 
-    def get(self, ticket: int) -> Save | None:
-        """The save that an answer of the store is about. None if it was settled before."""
-        return self._open.get(ticket)
+    def save_as_admin(self, documents: tuple[bytes, ...], now: float, reply: m.Reply | None = None) -> list[Message]:
+        """Save and publish documents that this node has signed as an admin. Without any, `reply` is sent at once."""
+        if not documents:
+            return [reply] if reply is not None else []
+        return self.save_documents(Purpose.ADMIN_DOCUMENTS, documents, now, reply=reply)
 
-    def settle(self, save: Save) -> None:
-        """The store has given its final answer to this save."""
-        del self._open[save.message.ticket]
-        self._refused.pop(save.message.ticket, None)
-        if not self._open:
-            self._again_at = None
+    def save_annexes(self, documents: tuple[bytes, ...], now: float) -> list[Message]:
+        reply, self._annexes_reply = self._annexes_reply, None
+        return self.save_documents(Purpose.ANNEXES, documents, now, reply=reply)
 
-    def postpone(self, save: Save, problem: Problem) -> int | None:
-        """The store could not write this, and will be asked again. Returns the ticket of the request that waited for
-        it, if any."""
-        self._refused[save.message.ticket] = problem
-        self._open[save.message.ticket] = replace(save, request=None, result=None)
-        return save.request
+    def reply_after_annexes(self, reply: m.Reply, now: float) -> None:
+        """Send this reply once the next annexes are on disk."""
+        self._annexes_reply = reply
+        if self._failures:
+            # The annexes have to wait for the saves that failed.
+            self._retry_at = now
+
+    def _start(self, save: _PendingSave, now: float) -> list[Message]:
+        self._pending[save.message.ticket] = save
+        if self._retry_at is None:
+            self._retry_at = now + SAVE_AGAIN
+        return [save.message]
+
+    # Pending saves.
+
+    def is_pending(self, *purposes: Purpose) -> bool:
+        return any(save.purpose in purposes for save in self._pending.values())
+
+    def has_documents_to_publish(self) -> bool:
+        return any(save.publish for save in self._pending.values())
+
+    def check_no_reply_waits(self) -> None:
+        """Raise `LocalError` if another request waits for the next annexes."""
+        if self._annexes_reply is not None:
+            raise LocalError("busy", "another change is being saved", "try again in a moment")
 
     def check_written(self) -> None:
         """Raise `LocalError` if the store could not write something, and has not done so since."""
-        for problem in self._refused.values():
+        for problem in self._failures.values():
             raise LocalError(problem.code, problem.message, problem.hint)
 
-    def hurry(self, now: float) -> None:
-        """A request waits for a save that has to follow those that failed. So repeat these at once."""
-        if self._refused:
-            self._again_at = now
-
-    def undo(self, save: Save) -> None:
-        """The store could not write a change that a user wanted. Go back to what was there before."""
-        match save.purpose:
-            case Purpose.CARD:
-                self.stored = replace(self.stored, card=save.before.card)
-            case Purpose.CERTIFICATE:
-                self.stored = replace(self.stored, admission=save.before.admission)
-            case Purpose.KEYS:
-                self.stored = replace(self.stored, planned=save.before.planned, former=save.before.former)
-            case Purpose.REKEYED:
-                before = save.before
-                self.stored = replace(
-                    self.stored,
-                    admission=before.admission,
-                    wireguard=before.wireguard,
-                    interface=before.interface,
-                    planned=before.planned,
-                    former=before.former,
-                )
-            case Purpose.ROOT:
-                self.stored = replace(self.stored, root_seed=save.before.root_seed)
-            case Purpose.STATICS:
-                self.stored = replace(self.stored, statics=save.before.statics)
-
-    def waits_for(self, purpose: Purpose) -> bool:
-        """Whether a save for this purpose is not answered yet."""
-        return any(save.purpose is purpose for save in self._open.values())
-
-    def publishes(self) -> bool:
-        """Whether documents are waiting to be published."""
-        return any(save.publish for save in self._open.values())
-
-    def again(self, schedule: Schedule) -> list[Message]:
-        """The saves to repeat, if it is time."""
-        if not schedule.is_due(self._again_at):
+    def retry(self, schedule: Schedule) -> list[Message]:
+        if not schedule.is_due(self._retry_at):
             return []
-        self._again_at = schedule.now + SAVE_AGAIN
-        return [save.message for save in self._open.values()]
+        self._retry_at = schedule.now + SAVE_AGAIN
+        return [save.message for save in self._pending.values()]
 
-    def _ask(self, save: Save, now: float) -> list[Message]:
-        self._open[save.message.ticket] = save
-        if self._again_at is None:
-            self._again_at = now + SAVE_AGAIN
-        return [save.message]
+    # Answers of the store. A save that was repeated may get several.
+
+    def saved(self, ticket: int, now: float) -> list[Message]:
+        if ticket not in self._pending:
+            return []
+        save = self._finish(ticket)
+        following = save.on_saved(now) if save.on_saved is not None else []
+        if save.publish:
+            return [m.Publish(self.stored.id, save.publish, save.reply), *following]
+        return [*following, save.reply] if save.reply is not None else following
+
+    def failed(self, ticket: int, problem: Problem, now: float) -> list[Message]:
+        if ticket not in self._pending:
+            return []
+        if self._pending[ticket].purpose in RETRIED:
+            return self._postpone(ticket, problem)
+        save = self._finish(ticket)
+        if isinstance(save.message, m.SaveMesh):
+            self._roll_back(save.before, save.message.mesh)
+        following = save.on_failed(problem, now) if save.on_failed is not None else []
+        return [*following, m.Reply(save.reply.ticket, problem=problem)] if save.reply is not None else following
+
+    def _finish(self, ticket: int) -> _PendingSave:
+        save = self._pending.pop(ticket)
+        self._failures.pop(ticket, None)
+        if not self._pending:
+            self._retry_at = None
+        return save
+
+    def _postpone(self, ticket: int, problem: Problem) -> list[Message]:
+        """Keep a failed save for `retry`. Requests that wait for it are answered with the problem now."""
+        save = self._pending[ticket]
+        waiting = [reply for reply in (save.reply, self._annexes_reply) if reply is not None]
+        self._pending[ticket], self._failures[ticket] = replace(save, reply=None), problem
+        self._annexes_reply = None
+        hint = f"{problem.hint.removesuffix(', then try again')}; smeg-node then completes this by itself"
+        return [m.Reply(reply.ticket, problem=replace(problem, hint=hint)) for reply in waiting]
+
+    def _roll_back(self, before: StoredMesh, after: StoredMesh) -> None:
+        """Undo the change from `before` to `after`. Changes that were made since then stay."""
+        changed = (name for name in ROLLED_BACK if getattr(before, name) != getattr(after, name))
+        self.stored = replace(self.stored, **{name: getattr(before, name) for name in changed})

@@ -61,36 +61,36 @@ class MeshSettings:
     relays: bool = True
     """Whether this host can pass on encrypted packets between other members."""
 
-    def ask_for(self, advertised: Grant) -> Grant:
+    def ask_for(self, offered: Grant) -> Grant:
         """The rights that a joiner asks for, out of those that an invitation offers."""
-        return replace(advertised, role=Role.CLIENT) if self.role in CLIENTS else advertised
+        return replace(offered, role=Role.CLIENT) if self.role in CLIENTS else offered
 
     def own_record(self, role: Role, port: int, card: Card = BLANK) -> OwnRecord:
         """The contents of this node's record if its certificate allows `role` and WireGuard listens on `port`."""
         why = self._why_client() if role is not Role.CLIENT or self.role == Wish.METERED else ""
         # A node that was found to be a client goes on listening, because others may be able to dial it again some day.
         listens = role is not Role.CLIENT and self.role not in CLIENTS
-        outer = self.opened or self._passed_on(port)
+        outer = self.opened or self._forwarded_endpoints(port)
         gossip = (*outer[:1], *self.gossip)[:MAX_ENDPOINTS] if listens else ()
-        own = (Endpoint(place.host, port) for place in self.gossip)
+        own = (Endpoint(endpoint.host, port) for endpoint in self.gossip)
         wireguard = tuple(dict.fromkeys((*outer[1:], *own)))[:MAX_ENDPOINTS] if listens else ()
         keepalive = self.keepalive if why or role is Role.CLIENT else 0
         return OwnRecord(self.name, gossip, wireguard, keepalive, card=card, client=why, relays=self.relays)
 
-    def _passed_on(self, port: int) -> tuple[Endpoint, ...]:
+    def _forwarded_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints at which a NAT forwards packets to this host, for gossip and for WireGuard."""
-        if not self.translated or not self._lacks(self.translated):
+        if not self.translated or not self._has_only_private_like(self.translated):
             return ()
         return Endpoint(self.translated, self.gossip[0].port), Endpoint(self.translated, port)
 
-    def translated_before(self, record: Record) -> str:
+    def nat_address_in(self, record: Record) -> str:
         """The address that an earlier record names because others reached this node there. Empty if there is none."""
-        hosts = (place.host for place in record.gossip)
-        return next((host for host in hosts if not is_private(host) and self._lacks(host)), "")
+        hosts = (endpoint.host for endpoint in record.gossip)
+        return next((host for host in hosts if not is_private(host) and self._has_only_private_like(host)), "")
 
-    def _lacks(self, host: str) -> bool:
+    def _has_only_private_like(self, host: str) -> bool:
         """Whether this node's own addresses of the same family as `host` are all private. False if it has none."""
-        own = [place.host for place in self.gossip if (":" in place.host) == (":" in host)]
+        own = [endpoint.host for endpoint in self.gossip if (":" in endpoint.host) == (":" in host)]
         return bool(own) and all(map(is_private, own))
 
     def _why_client(self) -> str:

@@ -1,4 +1,4 @@
-"""This node's own standing in a mesh: whether it is still a member, why not, and what its user should do about it."""
+"""Alarms about this node's own membership: its certificate ends soon, or it is no longer a member."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ WARNING = 30 * DAY
 """seconds before the end of a certificate from which on the user is warned."""
 ENDING = "membership-ending"
 """The code of this warning."""
-_ANEW = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
-_SAID = {
+_JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
+_PROBLEMS = {
     Verdict.EXPIRED: (
         "membership-expired",
         "this node's membership of {mesh} has ended: it had a limit, or no other member saw this node for a year",
-        _ANEW,
+        _JOIN_AGAIN,
     ),
     Verdict.ORPHANED: (
         "membership-orphaned",
         "this node is no longer in {mesh}: its token had expired, or the member that admitted it, or one with the same "
         "token, was evicted",
-        _ANEW,
+        _JOIN_AGAIN,
     ),
     Verdict.USURPING: (
         "membership-usurping",
@@ -41,39 +41,29 @@ _SAID = {
 }
 
 
-def trouble(verdict: str, mesh: str) -> Problem | None:
+def problem_of(verdict: str, mesh: str) -> Problem | None:
     """The problem that a verdict on this node means for its user. None if there is nothing to do, or if the node was
     removed."""
-    said = next((said for kind, said in _SAID.items() if kind.value == verdict), None)
-    if said is None:
+    texts = _PROBLEMS.get(Verdict(verdict))
+    if texts is None:
         return None
-    code, message, hint = said
+    code, message, hint = texts
     return Problem(code, message.format(mesh=mesh), hint.format(mesh=mesh))
 
 
-def refused(deadline: int, wall: int, problem: Problem | None) -> Problem | None:
-    """Why a node could not join with a token that ends at `deadline`. If the token has expired, that is the reason
-    given, even if nobody answered."""
-    if problem is None or deadline >= wall or problem.code not in ("token-expired", "no-answer"):
-        return problem
-    message = f"this token expired on {datetime.fromtimestamp(deadline, UTC):%Y-%m-%d at %H:%M} UTC"
-    hint = "run `smeg-cli invite` on an admin's machine to get a new one; or set this host's clock if it is wrong"
-    return Problem("token-expired", message, hint)
-
-
 class OwnStanding:
-    """Follows the standing of this node in the mesh with this id and name."""
+    """`mesh` is the id of the mesh, and `name` its name."""
 
     def __init__(self, mesh: str, name: str) -> None:
         self._mesh = mesh
         self._name = name
-        self._verdict = self._told = Verdict.MEMBER.value
-        self._warned: Problem | None = None
+        self._verdict = self._reported_verdict = Verdict.MEMBER.value
+        self._warning: Problem | None = None
         self.left = False
         """Whether the node has signed that it leaves, but was stopped before it had finished."""
 
-    def see(self, verdict: str) -> None:
-        """Take in the verdict on this node that follows from the documents of the mesh."""
+    def set_verdict(self, verdict: str) -> None:
+        """`verdict` is the value of a `Verdict`, which follows from the documents of the mesh."""
         self._verdict = verdict
 
     @property
@@ -82,13 +72,13 @@ class OwnStanding:
 
     @property
     def warned(self) -> bool:
-        """Whether the user is told that the certificate ends."""
-        return self._warned is not None
+        """Whether the warning about the end of the certificate is shown."""
+        return self._warning is not None
 
     def check_member(self) -> None:
         """Raise `LocalError` if this node is no longer a full member. Called before a node with a new token is told
         that it is already in the mesh."""
-        if (problem := trouble(self._verdict, self._name)) is not None:
+        if (problem := problem_of(self._verdict, self._name)) is not None:
             hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
             raise LocalError(problem.code, problem.message, hint)
 
@@ -105,16 +95,16 @@ class OwnStanding:
         that run older releases."""
         # A node that is already out gets another message.
         ends = expires - wall < WARNING and self._verdict == Verdict.MEMBER.value
-        problem = self._ending(expires, brief, outdated, expires <= wall) if ends else None
-        before, self._warned = self._warned, problem
+        problem = self._expiry_warning(expires, brief, outdated, expires <= wall) if ends else None
+        before, self._warning = self._warning, problem
         if problem == before:
             return []
         return [m.Alarm(self._mesh, problem) if problem is not None else m.AlarmOver(self._mesh, ENDING)]
 
-    def _ending(self, expires: int, brief: bool, outdated: Collection[str], over: bool) -> Problem:
+    def _expiry_warning(self, expires: int, brief: bool, outdated: Collection[str], over: bool) -> Problem:
         name, end = self._name, f"{'ended' if over else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
         if brief:
-            return Problem(ENDING, f"this node's membership of {name} {end}", _ANEW.format(mesh=name))
+            return Problem(ENDING, f"this node's membership of {name} {end}", _JOIN_AGAIN.format(mesh=name))
         message = f"no admin of {name} has renewed the certificate of this node, which {end}"
         admins = f"start smeg-node on an admin: `smeg-cli admin list {name}` shows them"
         if not outdated:
@@ -124,13 +114,13 @@ class OwnStanding:
         return Problem(ENDING, message, f"upgrade smeg-node on {names}, or {admins}")
 
     def alarms(self) -> list[Message]:
-        """Tell the user, once for each change, that this node is no longer a member. No other node will."""
-        before, self._told = self._told, self._verdict
-        if self._told == before:
+        """Report each change of the verdict on this node once. Other nodes do not report it."""
+        before, self._reported_verdict = self._reported_verdict, self._verdict
+        if self._reported_verdict == before:
             return []
-        over, problem = trouble(before, self._name), trouble(self._told, self._name)
+        over, problem = problem_of(before, self._name), problem_of(self._reported_verdict, self._name)
         ended: list[Message] = [m.AlarmOver(self._mesh, over.code)] if over is not None else []
-        if problem is not None and self._warned is not None:
-            self._warned = None
+        if problem is not None and self._warning is not None:
+            self._warning = None
             ended.append(m.AlarmOver(self._mesh, ENDING))
         return [*ended, m.Alarm(self._mesh, problem)] if problem is not None else ended

@@ -6,7 +6,7 @@ countersignatures at once, so it never gives away one use twice.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -25,15 +25,16 @@ from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster
+from smeg.wire import Word, chunks, pack
 
 BEHIND = 600
 """seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
-_NEW = "run `smeg-cli invite` on an admin's machine to get a new one"
+_GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 
 class Ended(RemoteError):
-    """An earlier stay of the node ended under this serial number or a later one. `remove` is the document that ended
-    it."""
+    """An earlier membership of the node ended under this serial number or a later one. `remove` is the document that
+    ended it."""
 
     def __init__(self, remove: Remove, code: str, message: str, hint: str) -> None:
         super().__init__(code, message, hint)
@@ -63,33 +64,47 @@ class Admission:
         self.credential: bytes | None = None
         """The hash of this node's own credential, once it is a member."""
 
+    def admit(self, request: list[bytes], curve: bytes) -> Standing:
+        """Answer the items of an `ASK` message: certificates, and the proof of the WireGuard key. Raises
+        `RemoteError`."""
+        if len(request) < 2:
+            raise RemoteError("malformed", "the request to join has no certificates or no proof")
+        return self.countersign(request[:-1], request[-1], curve)
+
+    def welcome(self, standing: Standing) -> Iterator[bytes]:
+        """The payloads for a node that was admitted. They include its documents from an earlier membership, because its
+        counter has to continue above theirs."""
+        earlier = (*self._replica.statements(standing.node), *self._replica.said(standing.node)[-1:])
+        return chunks(Word.ADMITTED, [*(each.raw for each in earlier), *self._chain.ancestry([standing.credential])])
+
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> Standing:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises
         `RemoteError`."""
         own = self._own_standing()
-        advertised: dict[bytes, Certificate] = {}
+        attached: dict[bytes, Certificate] = {}
         certificate: NodeCertificate | None = None
         for raw in documents:
             statement = self._verifier.read(raw)
             check_mesh(statement, self._chain.mesh)
             if isinstance(statement, (Record, Remove, Annex)):
                 raise RemoteError("malformed", "the request to join has documents that are not certificates")
-            advertised[statement.document.hash] = statement
+            attached[statement.document.hash] = statement
             if isinstance(statement, NodeCertificate):
                 certificate = statement
         if certificate is None:
             raise RemoteError("malformed", "the request to join has no node certificate")
-        invite = self._chain.check_request(certificate, advertised)
+        invite = self._chain.check_request(certificate, attached)
         self._check_keys(certificate, proof, curve)
         self._check_removes(certificate)
-        known = self._known_countersignature(certificate)
+        known = self._chain.credential_of(certificate.document.hash)
         if known is not None:
+            # The node asks a second time.
             return known
         self._check_policy(certificate, invite)
         signed = new_countersignature(certificate.document, own.credential, self._wall(), self._identity)
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
-        return self._chain.establish(signed.hash, {**advertised, signed.hash: countersignature})
+        return self._chain.establish(signed.hash, {**attached, signed.hash: countersignature})
 
     def _own_standing(self) -> Standing:
         standing = self._chain.standing(self.credential) if self.credential else None
@@ -117,29 +132,28 @@ class Admission:
             ):
                 raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 
-    def _known_countersignature(self, certificate: NodeCertificate) -> Standing | None:
-        """The standing from an earlier countersignature of the same certificate, if there is one. So it does no harm if
-        a node asks twice."""
-        return self._chain.credential_of(certificate.document.hash)
-
     def _check_policy(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
         wall = self._wall()
         if wall < invite.serial - BEHIND:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
         if invite.deadline < wall:
-            raise RemoteError("token-expired", "this token has expired", _NEW)
+            raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
-            raise RemoteError("grant-expired", "the membership that this token grants has ended", _NEW)
+            raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)
         invitation = invite.document.hash
-        if self._roster.void(invitation):
-            raise RemoteError("token-revoked", "this token was cancelled, or a node that had used it was evicted", _NEW)
-        if not self._roster.stands(invite):
+        if self._roster.removals.is_invite_void(invitation):
+            raise RemoteError(
+                "token-revoked", "this token was cancelled, or a node that had used it was evicted", _GET_NEW_TOKEN
+            )
+        if not self._roster.is_by_admin(invite):
             raise RemoteError(
                 "token-revoked", "the admin who created this token is no longer an admin", "ask another admin"
             )
         if len(self._chain.users(invitation) - {certificate.key}) >= invite.uses:
-            raise RemoteError("token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _NEW)
+            raise RemoteError(
+                "token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _GET_NEW_TOKEN
+            )
 
     def _check_removes(self, certificate: NodeCertificate) -> None:
         evicts, leave = self._replica.evictions(certificate.key), self._replica.leaves.get(certificate.key)
@@ -148,3 +162,11 @@ class Admission:
             raise Ended(evict, "evicted", "this node was evicted", "ask an admin for a new invitation")
         if leave is not None and leave.serial > certificate.serial:
             raise Ended(leave, "old-serial", "this certificate is older than one that has ended", "join again")
+
+
+def refusal(error: RemoteError) -> list[bytes]:
+    """The payloads for a node that was refused. From the document that ended an earlier membership, the node sees which
+    serial number its certificate needs."""
+    problem = error.problem
+    ended = [pack(Word.ADMITTED, [error.remove.raw])] if isinstance(error, Ended) else []
+    return [*ended, pack(Word.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)])]

@@ -32,7 +32,7 @@ UNENDED = 12 * 3600
 
 
 class CertificateStore:
-    __slots__ = ("_credentials", "_fresh", "_issuers", "_standings", "_verifier", "mesh")
+    __slots__ = ("_credentials", "_issuers", "_standings", "_undrained", "_verifier", "mesh")
 
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
@@ -42,14 +42,14 @@ class CertificateStore:
         """By the hash of the credential."""
         self._credentials: Map[bytes, bytes] = Map()
         """Hash of a countersigned node certificate → hash of its countersignature, the lowest if there are several."""
-        self._fresh: dict[bytes, bytes] = {}
+        self._undrained: dict[bytes, bytes] = {}
         """The raw documents that were stored since the last `drain`, by hash."""
 
     def fork(self) -> Self:
         """Make another store with the same content, which changes on its own."""
         made = type(self)(self.mesh, self._verifier)
         made._issuers, made._standings = self._issuers, self._standings
-        made._credentials, made._fresh = self._credentials, dict(self._fresh)
+        made._credentials, made._undrained = self._credentials, dict(self._undrained)
         return made
 
     def __contains__(self, certificate: bytes) -> bool:
@@ -88,25 +88,25 @@ class CertificateStore:
     def users(self, invite: bytes) -> frozenset[NodeKey]:
         """All nodes that a peer has ever let in with this invite, as far as this store knows. Looks at all
         credentials."""
-        return frozenset(standing.node for standing in self.entered_by(invite))
+        return frozenset(standing.node for standing in self.standings_by_invite(invite))
 
-    def entered_by(self, invite: bytes) -> Iterator[Standing]:
+    def standings_by_invite(self, invite: bytes) -> Iterator[Standing]:
         """The standings of the nodes that came in with this invite."""
         return (standing for standing in self._standings.values() if standing.entrance == invite)
 
-    def resting_on(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
+    def descendants(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
         """All nodes that one of `nodes` has ever let in, all nodes that these have let in, and so on. Looks at all
         credentials."""
         admitted: defaultdict[NodeKey, list[NodeKey]] = defaultdict(list)
         for standing in self._standings.values():
-            if standing.above is not None:
-                admitted[standing.above.node].append(standing.node)
+            if standing.parent is not None:
+                admitted[standing.parent.node].append(standing.node)
         found: set[NodeKey] = set()
-        open_ones = list(nodes)
-        while open_ones:
-            below = [node for node in admitted[open_ones.pop()] if node not in found]
+        unvisited = list(nodes)
+        while unvisited:
+            below = [node for node in admitted[unvisited.pop()] if node not in found]
             found.update(below)
-            open_ones += below
+            unvisited += below
         return found
 
     def forget(self, credential: bytes, in_use: Callable[[Standing], bool]) -> list[bytes]:
@@ -118,11 +118,11 @@ class CertificateStore:
         gone: list[bytes] = []
         standing = self._standings.get(credential)
         while standing is not None and not in_use(standing):
-            above = (other.above for other in self._standings.values())
+            above = (other.parent for other in self._standings.values())
             if any(other is not None and other.credential == credential for other in above):
                 break
             gone += self._delete(standing)
-            standing = standing.above
+            standing = standing.parent
             credential = standing.credential if standing is not None else b""
         return gone
 
@@ -131,21 +131,21 @@ class CertificateStore:
         found = [
             standing
             for standing in self._standings.values()
-            if any(at.credential == credential for at in standing.line())
+            if any(at.credential == credential for at in standing.with_ancestors())
         ]
         for standing in found:
             for key in self._delete(standing):
-                self._fresh.pop(key, None)
+                self._undrained.pop(key, None)
         return found
 
     def _delete(self, standing: Standing) -> list[bytes]:
         """Drop one credential. Returns the hashes of the documents that are not needed any more."""
         self._standings = self._standings.delete(standing.credential)
-        twins = [key for key, other in self._standings.items() if other.certificate == standing.certificate]
-        if standing.above is None:
+        same_certificate = [key for key, other in self._standings.items() if other.certificate == standing.certificate]
+        if standing.parent is None:
             return [standing.credential]
-        if twins:
-            self._credentials = self._credentials.set(standing.certificate, min(twins))
+        if same_certificate:
+            self._credentials = self._credentials.set(standing.certificate, min(same_certificate))
             return [standing.credential]
         self._credentials = self._credentials.delete(standing.certificate)
         return [standing.credential, standing.certificate]
@@ -173,8 +173,8 @@ class CertificateStore:
 
     def drain(self) -> list[bytes]:
         """The raw documents that were stored since the last call, ancestors before descendants."""
-        fresh, self._fresh = self._fresh, {}
-        return list(fresh.values())
+        undrained, self._undrained = self._undrained, {}
+        return list(undrained.values())
 
     def standing(self, credential: bytes) -> Standing | None:
         """The standing that a credential proves, if the credential is stored."""
@@ -235,7 +235,7 @@ class CertificateStore:
         if standing is None:
             return parents(self._issuers[certificate])
         issuer = standing.invite or standing.admin
-        return (issuer,) if standing.above is None else (issuer, standing.above.credential)
+        return (issuer,) if standing.parent is None else (issuer, standing.parent.credential)
 
     def _raw(self, certificate: bytes) -> bytes:
         issuer = self._issuers.get(certificate)
@@ -249,19 +249,19 @@ class CertificateStore:
     def _unpack(self, standing: Standing) -> tuple[bytes, ...]:
         return certificates(standing, self.mesh)
 
-    def _keep_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
+    def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
         self._issuers = self._issuers.set(certificate.document.hash, certificate)
-        self._fresh[certificate.document.hash] = certificate.document.raw
+        self._undrained[certificate.document.hash] = certificate.document.raw
 
-    def _keep(self, standing: Standing, *certificates: Certificate) -> None:
+    def _store(self, standing: Standing, *certificates: Certificate) -> None:
         """Store a standing. `certificates` are the node certificate and, if there is one, its countersignature."""
         packed = pack([certificate.document.raw for certificate in certificates], self.mesh, _values(standing))
         standing = replace(standing, packed=packed)
         self._standings = self._standings.set(standing.credential, standing)
         for certificate in certificates:
             if certificate.document.hash not in self._credentials:
-                self._fresh[certificate.document.hash] = certificate.document.raw
-        if standing.above is not None:
+                self._undrained[certificate.document.hash] = certificate.document.raw
+        if standing.parent is not None:
             lowest = min(standing.credential, self._credentials.get(standing.certificate, standing.credential))
             self._credentials = self._credentials.set(standing.certificate, lowest)
 
@@ -274,7 +274,7 @@ def certificates(standing: Standing, mesh: str) -> tuple[bytes, ...]:
 def _values(standing: Standing) -> tuple[bytes, ...]:
     """The values that both a standing and its certificates contain, in the order of the certificates' fields."""
     own = (standing.invite or standing.admin, standing.node, standing.wireguard, standing.curve)
-    return own if standing.above is None else (*own, standing.certificate, standing.above.credential)
+    return own if standing.parent is None else (*own, standing.certificate, standing.parent.credential)
 
 
 def parents(certificate: Certificate) -> tuple[bytes, ...]:

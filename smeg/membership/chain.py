@@ -43,13 +43,13 @@ class MissingDocuments(RemoteError):
 
 
 class Chain(CertificateStore):
-    __slots__ = ("_entering", "_given", "displaced", "is_confirmed")
+    __slots__ = ("_awaiting_countersignature", "_credentials_per_invite", "displaced", "is_confirmed")
 
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         super().__init__(mesh, verifier)
-        self._given: Map[bytes, int] = Map()
+        self._credentials_per_invite: Map[bytes, int] = Map()
         """The number of stored credentials of each invite."""
-        self._entering: dict[bytes, NodeCertificate] = {}
+        self._awaiting_countersignature: dict[bytes, NodeCertificate] = {}
         """Node certificates that were verified while following a chain. Each one is stored only with its
         countersignature."""
         self.displaced: list[Standing] = []
@@ -59,11 +59,11 @@ class Chain(CertificateStore):
 
     def fork(self) -> Self:
         made = super().fork()
-        made._given = self._given
+        made._credentials_per_invite = self._credentials_per_invite
         return made
 
-    def establish(self, credential: bytes, advertised: Mapping[bytes, Certificate]) -> Standing:
-        """Verify a credential with the `advertised` certificates, and store it with everything that it rests on.
+    def establish(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> Standing:
+        """Verify a credential with the `attached` certificates, and store it with everything that it rests on.
 
         Raises `MissingDocuments`, or `RemoteError` if something in the chain is wrong.
         """
@@ -71,17 +71,17 @@ class Chain(CertificateStore):
         if known is not None:
             return known
         try:
-            self._follow(credential, advertised)
+            self._follow(credential, attached)
         finally:
             # Anybody who has a token can make any number of node certificates. So none is kept without a
             # countersignature.
-            self._entering.clear()
+            self._awaiting_countersignature.clear()
         standing = self._standings.get(credential)
         if standing is None:
             raise RemoteError("no-credential", "the node certificate has no countersignature by a peer")
         return standing
 
-    def _follow(self, credential: bytes, advertised: Mapping[bytes, Certificate]) -> None:
+    def _follow(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> None:
         """Verify and store a certificate after its ancestors. Once one of these is missing, nothing more is verified:
         the rest is only searched for others that are missing."""
         missing: set[bytes] = set()
@@ -89,54 +89,56 @@ class Chain(CertificateStore):
         stack = [credential]
         while stack:
             at = stack[-1]
-            certificate = advertised.get(at)
-            if at in self or at in self._entering or at in stuck:
+            certificate = attached.get(at)
+            if at in self or at in self._awaiting_countersignature or at in stuck:
                 stack.pop()
             elif certificate is None:
                 missing.add(at)
                 stuck.add(at)
             else:
-                unknown = [p for p in parents(certificate) if p not in self and p not in self._entering]
+                unknown = [
+                    p for p in parents(certificate) if p not in self and p not in self._awaiting_countersignature
+                ]
                 absent = [p for p in unknown if p not in stuck]
                 if absent:
                     stack.extend(absent)
                 elif missing:
                     stuck.add(at)
                 else:
-                    self._enter(certificate)
+                    self._verify_and_store(certificate)
         if missing:
             raise MissingDocuments(frozenset(missing))
 
-    def establish_issuer(self, certificate: bytes, advertised: Mapping[bytes, Certificate]) -> AdminCertificate:
+    def establish_issuer(self, certificate: bytes, attached: Mapping[bytes, Certificate]) -> AdminCertificate:
         """Verify and store an admin certificate. Raises the same errors as `establish`."""
-        found = self._issuers.get(certificate) or advertised.get(certificate)
+        found = self._issuers.get(certificate) or attached.get(certificate)
         if found is None and certificate not in self:
             raise MissingDocuments(frozenset({certificate}))
         if not isinstance(found, AdminCertificate):
             raise RemoteError("malformed", "this is not the certificate of an admin")
         if certificate not in self._issuers:
-            self._enter(found)
+            self._verify_and_store(found)
         return found
 
-    def establish_invite(self, certificate: bytes, advertised: Mapping[bytes, Certificate]) -> None:
+    def establish_invite(self, certificate: bytes, attached: Mapping[bytes, Certificate]) -> None:
         """Verify and store an invite, whether or not a node has used it. Raises the same errors as `establish`."""
-        invite = advertised[certificate]
+        invite = attached[certificate]
         if isinstance(invite, InviteCertificate) and certificate not in self._issuers:
-            self.establish_issuer(invite.issuer, advertised)
-            self._enter(invite)
+            self.establish_issuer(invite.issuer, attached)
+            self._verify_and_store(invite)
 
-    def check_request(self, certificate: NodeCertificate, advertised: Mapping[bytes, Certificate]) -> InviteCertificate:
+    def check_request(self, certificate: NodeCertificate, attached: Mapping[bytes, Certificate]) -> InviteCertificate:
         """Verify a node certificate that needs a countersignature, but store only its issuers. Raises `RemoteError`."""
-        invite = self._issuers.get(certificate.issuer) or advertised.get(certificate.issuer)
+        invite = self._issuers.get(certificate.issuer) or attached.get(certificate.issuer)
         if not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request to join has no invitation")
         if certificate.issuer not in self._issuers:
-            self.establish_issuer(invite.issuer, advertised)
-            self._enter(invite)
+            self.establish_issuer(invite.issuer, attached)
+            self._verify_and_store(invite)
         self._check_node(certificate, invite)
         return invite
 
-    def _enter(self, certificate: Certificate) -> None:
+    def _verify_and_store(self, certificate: Certificate) -> None:
         """Verify a certificate whose parents are known, then store it."""
         check_mesh(certificate, self.mesh)
         key = certificate.document.hash
@@ -145,33 +147,33 @@ class Chain(CertificateStore):
                 if mesh_id(certificate.root) != self.mesh:
                     raise RemoteError("wrong-root", "the root key of another mesh has signed this admin's certificate")
                 self._check_signature(certificate, certificate.root)
-                self._keep_issuer(certificate)
+                self._store_issuer(certificate)
             case InviteCertificate():
                 admin = self._issuers.get(certificate.issuer)
                 if not isinstance(admin, AdminCertificate):
                     raise RemoteError("malformed", "no admin issued this invitation")
                 self._check_signature(certificate, admin.key)
                 certificate.grant.check_within(admin.grant)
-                self._keep_issuer(certificate)
+                self._store_issuer(certificate)
             case NodeCertificate():
                 issuer = self._issuers.get(certificate.issuer)
                 if issuer is None:
                     raise RemoteError("malformed", "neither an admin nor an invitation issued this node certificate")
                 self._check_node(certificate, issuer)
                 if isinstance(issuer, AdminCertificate):
-                    self._keep(_standing(certificate, key, issuer.document.hash, None, None), certificate)
+                    self._store(_standing(certificate, key, issuer.document.hash, None, None), certificate)
                 else:
-                    self._entering[key] = certificate
+                    self._awaiting_countersignature[key] = certificate
             case Countersignature():
-                self._enter_countersignature(certificate)
+                self._store_countersigned(certificate)
 
     def _check_node(self, certificate: NodeCertificate, issuer: AdminCertificate | InviteCertificate) -> None:
         self._check_signature(certificate, issuer.key)
         certificate.grant.check_within(issuer.grant)
 
-    def _enter_countersignature(self, countersignature: Countersignature) -> None:
+    def _store_countersigned(self, countersignature: Countersignature) -> None:
         named = countersignature.certificate
-        certificate = self._entering.get(named) or self.certificate(named)
+        certificate = self._awaiting_countersignature.get(named) or self.certificate(named)
         by = self._standings.get(countersignature.by)
         if not isinstance(certificate, NodeCertificate) or by is None:
             raise RemoteError("malformed", "the countersignature lacks a certificate or a credential")
@@ -187,34 +189,34 @@ class Chain(CertificateStore):
         self._check_signature(countersignature, by.node)
         key, invitation = countersignature.document.hash, invite.document.hash
         standing = _standing(certificate, key, invite.issuer, invitation, by)
-        given = self._given.get(invitation, 0)
-        if given >= 2 * invite.uses + USES_SLACK and not self.is_confirmed(standing.node):
-            given = self._make_room(standing, invite)
-        self._keep(standing, certificate, countersignature)
-        self._given = self._given.set(invitation, given + 1)
+        count = self._credentials_per_invite.get(invitation, 0)
+        if count >= 2 * invite.uses + USES_SLACK and not self.is_confirmed(standing.node):
+            count = self._make_room(standing, invite)
+        self._store(standing, certificate, countersignature)
+        self._credentials_per_invite = self._credentials_per_invite.set(invitation, count + 1)
 
     def _make_room(self, new: Standing, invite: InviteCertificate) -> int:
         """Drop the last credential of an invite if there are too many. Returns how many are left.
 
         Raises `RemoteError` if the new credential would be the last.
         """
-        held = [each for each in self._standings.values() if each.invite == new.invite]
-        doubtful = [each for each in held if not self.is_confirmed(each.node)]
-        if len(doubtful) < 2 * invite.uses + USES_SLACK:
-            return len(held)
-        last = max(doubtful, key=_turn)
-        if _turn(last) < _turn(new) or any(at.credential == last.credential for at in new.line()):
+        stored = [each for each in self._standings.values() if each.invite == new.invite]
+        unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
+        if len(unconfirmed) < 2 * invite.uses + USES_SLACK:
+            return len(stored)
+        last = max(unconfirmed, key=_drop_order)
+        if _drop_order(last) < _drop_order(new) or any(at.credential == last.credential for at in new.with_ancestors()):
             raise RemoteError("invite-flooded", "the invitation was used far more often than it allows")
         dropped = self.drop(last.credential)
         self.displaced += dropped
-        return len(held) - sum(each.invite == new.invite for each in dropped)
+        return len(stored) - sum(each.invite == new.invite for each in dropped)
 
     def _check_signature(self, certificate: Certificate, key: bytes) -> None:
         if not self._verifier.signed(certificate, key):
             raise RemoteError("bad-signature", f"the signature of the {certificate.document.kind.value} does not match")
 
 
-def _turn(standing: Standing) -> tuple[int, bytes]:
+def _drop_order(standing: Standing) -> tuple[int, bytes]:
     """Sort key for the credentials of an invite. If there are too many, the last one in this order is dropped."""
     return standing.serial, standing.credential
 
@@ -223,7 +225,7 @@ def _standing(
     certificate: NodeCertificate, credential: bytes, admin: bytes, invite: bytes | None, by: Standing | None
 ) -> Standing:
     renewal = certificate.renewal if invite is None else None
-    entrance = renewal if renewal is not None and renewal.host else None
+    first_admission = renewal if renewal is not None and renewal.host else None
     return Standing(
         certificate.key,
         certificate.wireguard,
@@ -235,7 +237,7 @@ def _standing(
         admin,
         invite,
         by,
-        came_by=entrance.invite if entrance is not None else None,
-        host=NodeKey(entrance.host) if entrance is not None else None,
+        original_invite=first_admission.invite if first_admission is not None else None,
+        original_countersigner=NodeKey(first_admission.host) if first_admission is not None else None,
         former=renewal.former if renewal is not None else None,
     )

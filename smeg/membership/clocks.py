@@ -1,6 +1,6 @@
-"""A check of this host's clock against those of other members, which tell their time when they begin a repair.
+"""A check of this host's clock against those of other members, which send their time when they begin a repair.
 
-Certificates and tokens expire by the clock. If this host's clock is wrong, only its user is told. This node and the
+Certificates and tokens expire by the clock. If this host's clock is wrong, only its user is warned. This node and the
 others go on as before.
 """
 
@@ -13,46 +13,48 @@ from smeg.errors import Problem, RemoteError
 from smeg.wire import Word, expect, pack
 
 CODE = "clock-differs"
-MOST = 16
+MAX_SAMPLES = 16
 """members whose clocks are remembered."""
-FRESH = 3600.0
+SAMPLE_LIFETIME = 3600.0
 """seconds for which each one is remembered."""
 _BYTES = 8
 
 
-def said(wall: int) -> bytes:
-    """The payload that tells another member the time on this host, in seconds since 1970."""
+def time_payload(wall: int) -> bytes:
+    """The payload with the time on this host, in seconds since 1970."""
     return pack(Word.CLOCK, [wall.to_bytes(_BYTES, "big")])
 
 
 class Clocks:
     """In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
 
-    __slots__ = ("_ahead", "_began", "certain", "problem")
+    __slots__ = ("_ahead", "_wall_at_zero", "certain", "problem")
 
     def __init__(self) -> None:
         self._ahead: dict[NodeKey, tuple[float, int]] = {}
-        """By member: when it told its time, and how many seconds this host's clock was ahead of it."""
-        self._began = 0.0
+        """By member: when it sent its time, and how many seconds this host's clock was ahead of it."""
+        self._wall_at_zero = 0.0
         """The time on this host's clock when the monotonic clock was at 0."""
         self.problem: Problem | None = None
         self.certain = False
-        """Whether more than one other member has told its time."""
+        """Whether more than one other member has sent its time."""
 
-    def hear(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> bool:
-        """Take in the time that another member tells. Returns whether a problem has begun or ended. Raises
-        `RemoteError`."""
-        (told,) = expect(items, _BYTES)
-        theirs = int.from_bytes(told, "big")
+    def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> bool:
+        """Compare this clock with the time that another member has sent. Returns whether a problem has begun or ended.
+        Raises `RemoteError`."""
+        (encoded,) = expect(items, _BYTES)
+        theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
             raise RemoteError("malformed", "the time is out of range")
-        if abs(wall - now - self._began) > APART:
+        if abs(wall - now - self._wall_at_zero) > APART:
             # This host's clock was set, so earlier comparisons with it are void.
-            self._began = wall - now
+            self._wall_at_zero = wall - now
             self._ahead.clear()
         self._ahead.pop(sender, None)
         self._ahead[sender] = now, wall - theirs
-        self._ahead = {node: each for node, each in [*self._ahead.items()][-MOST:] if each[0] > now - FRESH}
+        self._ahead = {
+            node: each for node, each in [*self._ahead.items()][-MAX_SAMPLES:] if each[0] > now - SAMPLE_LIFETIME
+        }
         before = self.problem is not None
         ordered = sorted(each for _, each in self._ahead.values())
         low, high = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]

@@ -7,7 +7,6 @@ with another member at intervals, and with any member that turns out to hold som
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable, Iterable
 from itertools import chain
 from operator import is_not
@@ -23,26 +22,31 @@ from smeg.documents.annexes import Annex
 from smeg.documents.attendance import DAY
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.keys import NodeKey, Secret, base64
-from smeg.documents.records import Member, Record, Standing
+from smeg.documents.records import Standing
 from smeg.documents.removes import Eviction
 from smeg.errors import RemoteError
 from smeg.membership import clocks, history
-from smeg.membership.admission import Admission, Ended
+from smeg.membership.admission import Admission, refusal
 from smeg.membership.intake import DOUBLE_COUNTER, Taken
+from smeg.membership.introductions import (
+    MAX_INTRODUCTION_ITEMS,
+    current_records,
+    presentation,
+    proof_of_removal,
+    state_for_member,
+)
 from smeg.membership.ledger import Ledger
-from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
+from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import Rumours
 from smeg.model.members import Members
 from smeg.schedule import Schedule, act_until_settled
-from smeg.wire import MAX_PAYLOAD, Word, chunks, pack, unpack
+from smeg.wire import Word, pack, unpack
 
 HISTORY = "history"
 """The command that this core answers."""
 READ_AT_ONCE = 512
 """documents from disk that are read at once. While they are read, they take several times as much memory as
 afterwards."""
-MAX_PRESENTED = 256
-"""The most items that are read of a message in which a node introduces itself."""
 ANSWER_RATE = 64 * 1024.0
 ANSWER_BURST = 32 * 1024 * 1024.0
 MAX_ASKERS = 1024
@@ -56,14 +60,13 @@ PRUNED_SHARE = 0.25
 mesh, and help members that have lost their databases."""
 PRUNED_TRIED = 8
 """How many members try each dead one in an interval, at most, on average."""
-METERED = 60
-"""Clients that pay for each byte begin a repair so many times less often. Their heartbeats tell whether anything
+METERED_FACTOR = 60
+"""Clients that pay for each byte begin a repair so many times less often. Their heartbeats show whether anything
 differs."""
-CALM = 600.0
+ALARM_LASTS = 600.0
 """seconds without another `double-counter` after which the alarm is over."""
-
-REST = 6
-"""After so many intervals without news, only one interval in as many brings a repair. Heartbeats tell which members
+IDLE_FACTOR = 6
+"""After so many intervals without news, only one interval in as many brings a repair. Heartbeats show which members
 hold something else."""
 
 
@@ -104,13 +107,13 @@ class Membership:
         """Members from which no gossip is expected: they are pruned, or their daemons are down."""
         self._learned: list[bytes] = []
         self._obsolete: list[bytes] = []
-        self._told_version = -1
-        self._told_root = EMPTY
+        self._announced_version = -1
+        self._announced_root = EMPTY
         self._replies: list[m.Reply] = []
-        self._told_annexes: Map[NodeKey, Map[str, Annex]] = Map()
-        self._told_issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
-        self._told_evicts: Map[NodeKey, Eviction] = Map()
-        self._told_credentials: Map[bytes, Standing] = Map()
+        self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
+        self._announced_issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
+        self._announced_evicts: Map[NodeKey, Eviction] = Map()
+        self._announced_credentials: Map[bytes, Standing] = Map()
         self._annexes_version = 0
         self._deadline: float | None = None
         self._repair_at: float | None = None
@@ -118,7 +121,7 @@ class Membership:
         """When documents, or the states of members, last changed."""
         self._date = wall() // DAY
         """The date when the clock was last asked for it, in days since 1970."""
-        self._calm_at: float | None = None
+        self._alarm_over_at: float | None = None
         """When the last alarm is over, if no other comes."""
 
     # The interface of a core.
@@ -149,7 +152,10 @@ class Membership:
                 if answer is not None:
                     self._replies.append(answer)
                 taken = self.ledger.take(documents, self._wall())
-                if self._chain.issuers is not self._told_issuers or self._replica.evicts is not self._told_evicts:
+                if (
+                    self._chain.issuers is not self._announced_issuers
+                    or self._replica.evicts is not self._announced_evicts
+                ):
                     ended = {evict.invite for evict in self._replica.evicts.values()}
                     taken.obsolete += self._chain.forget_unused(self._wall(), ended)
                 return self._spread(taken, None, now)
@@ -178,33 +184,33 @@ class Membership:
         return self._deadline
 
     def _act(self, schedule: Schedule) -> list[Message]:
-        out = self._tell_neighbours(schedule.now) if schedule.is_due(self._rumours.due_at) else []
+        out = self._send_rumours(schedule.now) if schedule.is_due(self._rumours.due_at) else []
         if schedule.is_due(self._repair_at):
             out += self._begin_repair(schedule.now)
-        if schedule.is_due(self._calm_at):
-            self._calm_at = None
+        if schedule.is_due(self._alarm_over_at):
+            self._alarm_over_at = None
             out.append(m.AlarmOver(self._mesh, DOUBLE_COUNTER))
         return out
 
     def _announce(self) -> list[Message]:
-        """Tell the other actors of this node what has changed."""
+        """Send the other actors of this node a snapshot of everything that has changed."""
         out: list[Message] = []
         if self._learned or self._obsolete:
-            out.append(self._hand_over())
+            out.append(self._drain_learned())
         # The annexes come before the members, because routes are chosen when the members arrive. Otherwise a node would
         # have no routes at first after a restart.
         annexes = self._replica.annexes
-        if annexes is not self._told_annexes and (annexes or self._told_annexes):
-            self._told_annexes = annexes
+        if annexes is not self._announced_annexes and (annexes or self._announced_annexes):
+            self._announced_annexes = annexes
             self._annexes_version += 1
             out.append(m.AnnexesChanged(self._mesh, self._annexes_version, annexes))
         issuers, evicts, credentials = self._chain.issuers, self._replica.evicts, self._chain.credentials
-        told = self._told_issuers, self._told_evicts, self._told_credentials
-        if any(map(is_not, (issuers, evicts, credentials), told)):
-            self._told_issuers, self._told_evicts, self._told_credentials = issuers, evicts, credentials
+        announced = self._announced_issuers, self._announced_evicts, self._announced_credentials
+        if any(map(is_not, (issuers, evicts, credentials), announced)):
+            self._announced_issuers, self._announced_evicts, self._announced_credentials = issuers, evicts, credentials
             out.append(m.AuthorityChanged(self._mesh, issuers, self._roster.admins(), evicts, credentials))
-        if self._told_version != self._roster.version:
-            self._told_version = self._roster.version
+        if self._announced_version != self._roster.version:
+            self._announced_version = self._roster.version
             before, self._members = self._members, self._roster.members
             self._members.prepare()
             verdict = self._roster.verdict(self._own, self._wall()).value
@@ -214,8 +220,8 @@ class Membership:
             expired = self._roster.expired
             out.append(m.MembersChanged(self._mesh, version, self._members, quarantined, verdict, gone, expired))
         root = self._replica.digest.of()
-        if root != self._told_root:
-            self._told_root = root
+        if root != self._announced_root:
+            self._announced_root = root
             out.append(m.RootChanged(self._mesh, root))
         out += self._replies
         self._replies.clear()
@@ -226,116 +232,79 @@ class Membership:
     def _receive(self, message: m.Received, now: float) -> list[Message]:
         word, items = unpack(message.payload)
         if message.channel is m.Channel.JOIN:
-            return self._receive_guest(message, word, items, now)
+            return self._receive_from_stranger(message, word, items, now)
         if word in (Word.DOCUMENTS, Word.STATE):
             # These are accepted from anybody. Documents prove themselves, and a joining node does not know the members
             # yet.
             taken = self.ledger.take(items, self._wall(), now)
-            out = (
-                self._follow_up(taken, message.sender, now)
-                if word is Word.STATE
-                else self._spread(taken, message.sender, now)
-            )
-            return out + self._first_company()
+            # The whole state is no news to the neighbours.
+            act = self._follow_up if word is Word.STATE else self._spread
+            return act(taken, message.sender, now) + self._announce_first_members()
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if word is Word.CLOCK:
-            return self._hear_clock(message.sender, items, now)
+            return self._compare_clock(message.sender, items, now)
         answer = self._repair.answer(word, items)
-        self._spend(message.sender, answer, now)
+        self._charge_answer(message.sender, answer, now)
         return self._send(message.sender, *answer)
 
-    def _hear_clock(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
+    def _compare_clock(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         certain = self._clocks.certain
-        changed = self._clocks.hear(sender, items, self._wall(), now)
+        changed = self._clocks.compare(sender, items, self._wall(), now)
         problem = self._clocks.problem
         if not changed and (problem is None or self._clocks.certain == certain):
             return []
         return [m.Alarm(self._mesh, problem) if problem is not None else m.AlarmOver(self._mesh, clocks.CODE)]
 
-    def _first_company(self) -> list[Message]:
+    def _announce_first_members(self) -> list[Message]:
         """Announce the members at once if this node was alone until now. Otherwise a joining node would wait until
         thousands of documents are read, and meanwhile ask for all of them again."""
         return self._announce() if len(self._members) < 2 <= len(self._roster.members) else []
 
-    def _receive_guest(self, message: m.Received, word: Word, items: list[bytes], now: float) -> list[Message]:
+    def _receive_from_stranger(self, message: m.Received, word: Word, items: list[bytes], now: float) -> list[Message]:
+        """Answer a node that may not be a member: it introduces itself, or asks to join."""
         if word is Word.PRESENT and items:
-            digest, documents = items[0], items[1:MAX_PRESENTED]
-            out = self._spread(self.ledger.take(documents, self._wall(), now), message.sender, now)
-            known = any(member.standing.curve == message.curve for member in self._presented(documents))
-            out += self._tell_removed(message.curve, documents)
-            if known and digest != self._replica.digest.of():
-                blank = digest == EMPTY
-                everything = self._repair.everything() if blank else self._repair.documents(self._replica)
-                self._spend(message.curve, everything, now)
-                for payload in everything:
-                    out.append(m.SendGuest(self._mesh, m.Channel.MEMBERSHIP, message.curve, payload))
-            return out
+            return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
         if word is not Word.ASK:
             raise RemoteError("malformed", f"guests may not send {word.name}")
         try:
-            if len(items) < 2:
-                raise RemoteError("malformed", "the request to join has no certificates or no proof")
-            standing = self._admission.countersign(items[:-1], items[-1], message.curve)
+            standing = self._admission.admit(items, message.curve)
         except RemoteError as error:
             self.ledger.intake.refused[error.problem.code] += 1
-            answer = [text.encode() for text in (error.problem.code, error.problem.message, error.problem.hint)]
-            # From the document that ended its earlier stay, the node sees which serial number its certificate needs.
-            why = [pack(Word.ADMITTED, [error.remove.raw])] if isinstance(error, Ended) else []
-            refusal = [*why, pack(Word.REFUSED, answer)]
-            return [m.SendGuest(self._mesh, m.Channel.WELCOME, message.curve, payload) for payload in refusal]
+            return self._send_to_curve(message.curve, m.Channel.WELCOME, refusal(error))
         self._learned += self._chain.lineage(standing.credential)
-        # Documents from an earlier stay of the node are sent, too, because its counter has to continue above theirs.
-        said = (*self._replica.statements(standing.node), *self._replica.said(standing.node)[-1:])
-        earlier = [statement.raw for statement in said]
-        payloads = chunks(Word.ADMITTED, [*earlier, *self._chain.ancestry([standing.credential])])
-        return [m.SendGuest(self._mesh, m.Channel.WELCOME, message.curve, payload) for payload in payloads]
+        return self._send_to_curve(message.curve, m.Channel.WELCOME, self._admission.welcome(standing))
 
-    def _spend(self, asker: bytes, answer: list[bytes], now: float) -> None:
+    def _answer_introduction(
+        self, message: m.Received, digest: bytes, documents: list[bytes], now: float
+    ) -> list[Message]:
+        out = self._spread(self.ledger.take(documents, self._wall(), now), message.sender, now)
+        curve, records = message.curve, current_records(self.ledger, documents)
+        removal = proof_of_removal(self.ledger, records, curve, self._wall())
+        if state := state_for_member(self.ledger, records, curve, digest):
+            self._charge_answer(curve, state, now)
+        return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, [*removal, *state])
+
+    def _charge_answer(self, asker: bytes, answer: list[bytes], now: float) -> None:
         """Raise `RemoteError` (`answer-rate`) if a node asks for more than it can have any use for."""
         if not self._answers.take(asker, now, sum(map(len, answer))):
             raise RemoteError("answer-rate", "this node asks for the whole state too often")
 
-    def _tell_removed(self, curve: bytes, documents: list[bytes]) -> list[Message]:
-        """Send a node that introduces itself the documents that have ended its membership. It may not know them yet."""
-        why: dict[bytes, None] = {}
-        for raw in documents:
-            with contextlib.suppress(RemoteError):
-                statement = self.ledger.verifier.read(raw)
-                if isinstance(statement, Record) and self._replica.records.get(statement.node) == statement:
-                    for remove in self._roster.against(statement.node, curve):
-                        why.update(dict.fromkeys(self._chain.with_issuers(remove)))
-                    for record in self._roster.absence(statement.node, self._wall()):
-                        why.update(dict.fromkeys((*self._chain.ancestry([record.credential]), record.raw)))
-        payloads = chunks(Word.DOCUMENTS, list(why)) if why else []
-        return [m.SendGuest(self._mesh, m.Channel.MEMBERSHIP, curve, payload) for payload in payloads]
-
-    def _tell_evicted(self, remove: Eviction) -> list[m.SendGuest]:
+    def _notify_evicted(self, remove: Eviction) -> list[Message]:
         """Send an evict to the evicted node, over a connection that still exists. Nobody else will."""
         record = self._replica.records.get(remove.node)
         standing = self._chain.standing(record.credential) if record is not None else None
         if standing is None or remove.node == self._own:
             return []
         payload = pack(Word.DOCUMENTS, self._chain.with_issuers(remove))
-        return [m.SendGuest(self._mesh, m.Channel.MEMBERSHIP, standing.curve, payload)]
-
-    def _presented(self, documents: list[bytes]) -> list[Member]:
-        """The members whose current records are among these documents."""
-        found: list[Member] = []
-        for raw in documents:
-            with contextlib.suppress(RemoteError):
-                statement = self.ledger.verifier.read(raw)
-                member = self._roster.get(statement.node) if isinstance(statement, Record) else None
-                if member is not None and member.record == statement:
-                    found.append(member)
-        return found
+        return self._send_to_curve(standing.curve, m.Channel.MEMBERSHIP, [payload])
 
     def _follow_up(self, taken: Taken, sender: NodeKey | None, now: float) -> list[Message]:
         """Act on documents that were taken in: raise alarms, request missing certificates, note what the store has to
-        save and delete, and tell evicted nodes."""
+        save and delete, and notify evicted nodes."""
         out: list[Message] = [m.Alarm(self._mesh, problem) for problem in taken.alarms]
         if taken.alarms:
-            self._calm_at = now + CALM
+            self._alarm_over_at = now + ALARM_LASTS
         if taken.incomplete and sender is not None:
             out += self._send(sender, self._repair.need(sorted(taken.incomplete)))
         self._learned += taken.certificates
@@ -343,11 +312,11 @@ class Membership:
         for statement in chain.from_iterable(taken.changed.values()):
             self._learned.append(statement.raw)
             if isinstance(statement, Eviction):
-                out += self._tell_evicted(statement)
+                out += self._notify_evicted(statement)
         self._learned += [annex.raw for annex in taken.annexes]
-        return [*out, self._hand_over()] if len(self._learned) >= LEARNED_AT_ONCE else out
+        return [*out, self._drain_learned()] if len(self._learned) >= LEARNED_AT_ONCE else out
 
-    def _hand_over(self) -> m.Learned:
+    def _drain_learned(self) -> m.Learned:
         learned = m.Learned(self._mesh, tuple(self._learned), tuple(self._obsolete))
         self._learned, self._obsolete = [], []
         return learned
@@ -357,11 +326,11 @@ class Membership:
         self._rumours.add(taken, sender, now)
         if taken.changed or taken.annexes:
             self._changed_at = now
-        return self._follow_up(taken, sender, now) + self._tell_neighbours(now)
+        return self._follow_up(taken, sender, now) + self._send_rumours(now)
 
     # Outgoing messages.
 
-    def _tell_neighbours(self, now: float) -> list[Message]:
+    def _send_rumours(self, now: float) -> list[Message]:
         """Send the news that is due to the neighbours. A neighbour that has sent all of it gets nothing."""
         news = self._rumours.take(now)
         if news is None:
@@ -378,30 +347,28 @@ class Membership:
         date, self._date = self._date, self._wall() // DAY
         out: list[Message] = [m.DateChanged(self._mesh)] if self._date != date else []
         metered = self._members.metered
-        often = self._interval * (METERED if self._own in metered else 1)
-        self._repair_at = now + often * self._random.uniform(0.75, 1.25)
+        interval = self._interval * (METERED_FACTOR if self._own in metered else 1)
+        self._repair_at = now + interval * self._random.uniform(0.75, 1.25)
         own = self._roster.get(self._own)
         neighbours = [key for key in self._neighbours() if key not in metered]
         dialable = [key for key in sorted(self._silent) if self._is_peer(key)]
         share = min(PRUNED_SHARE, PRUNED_TRIED * len(dialable) / max(1, len(self._members) - len(self._silent)))
         if dialable and (not neighbours or self._random.random() < share):
             neighbours = dialable
-        rests = not self._silent and now > self._changed_at + REST * self._interval
-        if not neighbours or (rests and self._random.random() * REST >= 1):
+        is_idle = not self._silent and now > self._changed_at + IDLE_FACTOR * self._interval
+        if not neighbours or (is_idle and self._random.random() * IDLE_FACTOR >= 1):
             return out
         target = self._random.choice(neighbours)
         out += self._send(target, self._repair.opening())
         if (other := self._roster.get(target)) is not None and other.record.protocol > 1:
-            out += self._send(target, clocks.said(self._wall()))
+            out += self._send(target, clocks.time_payload(self._wall()))
         if own is not None and (self._random.random() < PRUNED_SHARE or target in self._silent):
             # The other member may have lost its database, or may never have got this node's record. So this node
-            # introduces itself. A member that is thought dead may have lost all others, and nobody else would tell it.
-            out.append(m.SendMember(self._mesh, m.Channel.JOIN, target, self.presentation(own.record)))
+            # introduces itself. A member that is thought dead may have lost all others, and nobody else would contact
+            # it.
+            payload = presentation(self._replica.digest.of(), self._chain.ancestry([own.record.credential]), own.record)
+            out.append(m.SendMember(self._mesh, m.Channel.JOIN, target, payload))
         return out
-
-    def presentation(self, own: Record) -> bytes:
-        """The payload that introduces this node to a member that has never heard of it."""
-        return presentation(self._replica.digest.of(), self._chain.ancestry([own.credential]), own)
 
     def _is_peer(self, key: NodeKey) -> bool:
         member = self._roster.get(key)
@@ -410,15 +377,6 @@ class Membership:
     def _send(self, to: NodeKey, *payloads: bytes) -> list[Message]:
         return [m.SendMember(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]
 
-
-def presentation(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
-    """A `PRESENT` payload. If the chain of countersigners is very long, only its end is sent, and the receiver asks for
-    the rest."""
-    size = len(own.raw) + DIGEST_BYTES
-    fitting: list[bytes] = []
-    for raw in reversed(certificates):
-        size += len(raw) + 2
-        if size > MAX_PAYLOAD:
-            break
-        fitting.append(raw)
-    return pack(Word.PRESENT, [digest, *reversed(fitting), own.raw])
+    def _send_to_curve(self, curve: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
+        """Send to the holder of a CURVE key, whether it is a member or not."""
+        return [m.SendGuest(self._mesh, channel, curve, payload) for payload in payloads]

@@ -29,9 +29,10 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
     named = [
         (address, f"{client.name}.{members[peer].record.name}")
         for address, (peer, client) in devices.items()
-        if text.lower() in (client.name, str(address), *(f"{client.name}.{label}" for label in _called(members[peer])))
+        if text.lower()
+        in (client.name, str(address), *(f"{client.name}.{label}" for label in _names_of(members[peer])))
     ]
-    if not named or any(text in _called(member) for member in members.values()):
+    if not named or any(text in _names_of(member) for member in members.values()):
         return None
     if len(named) > 1:
         could = ", ".join(full for _, full in named[:5])
@@ -40,7 +41,7 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
     return named[0][0]
 
 
-def _called(member: Member) -> tuple[str, ...]:
+def _names_of(member: Member) -> tuple[str, ...]:
     """The names that a user has given a member. Its id is not among them."""
     alias = member.record.card.alias
     return (member.record.name, alias) if alias else (member.record.name,)
@@ -49,27 +50,27 @@ def _called(member: Member) -> tuple[str, ...]:
 class DeviceNames:
     def __init__(self) -> None:
         self._devices: Devices = {}
-        self._called: dict[str, dict[NodeKey, IPv6Address]] = {}
+        self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
 
     def take(self, devices: Devices) -> bool:
         """Replace all devices. Returns whether that changes anything."""
         if devices == self._devices:
             return False
-        self._devices, self._called = devices, {}
+        self._devices, self._by_name = devices, {}
         for address, (peer, client) in devices.items():
             # A peer never gives one name to two devices.
-            self._called.setdefault(client.name, {})[peer] = address
+            self._by_name.setdefault(client.name, {})[peer] = address
         return True
 
     def __iter__(self) -> Iterator[IPv6Address]:
         return iter(self._devices)
 
     def labels(self) -> Collection[str]:
-        return self._called.keys()
+        return self._by_name.keys()
 
     def called(self, label: str) -> Mapping[NodeKey, IPv6Address]:
         """The addresses of all devices with this name, by the keys of their peers."""
-        return self._called.get(label, {})
+        return self._by_name.get(label, {})
 
     def at(self, address: IPv6Address) -> tuple[NodeKey, str] | None:
         """The peer of the device with this address, and the name that it gave the device."""

@@ -16,7 +16,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate, NodeCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
-from smeg.documents.removes import AdminRuling, Confirmation, Eviction, InviteEnd, SettingPart, listed_at
+from smeg.documents.removes import AdminChange, Confirmation, Eviction, InviteEnd, SettingPart, history_list_key
 from smeg.documents.rulings import LISTS, is_expiry
 from smeg.documents.signing import document_hash
 from smeg.membership.certificate_store import certificates
@@ -48,11 +48,11 @@ class Entry:
 
 def entries(ledger: Ledger) -> list[Entry]:
     """All entries, the oldest first."""
-    found = [*_stays(ledger), *_rulings(ledger)]
+    found = [*_node_entries(ledger), *_admin_entries(ledger)]
     return sorted(found, key=lambda entry: (entry.at, entry.what, entry.about, entry.by))
 
 
-def _stays(ledger: Ledger) -> Iterator[Entry]:
+def _node_entries(ledger: Ledger) -> Iterator[Entry]:
     """The entries for nodes that were admitted, were changed, or left."""
     for node, record in ledger.replica.records.items():
         standing = ledger.chain.standing(record.credential)
@@ -62,27 +62,27 @@ def _stays(ledger: Ledger) -> Iterator[Entry]:
         certificate, admin = read[0], ledger.chain.issuer(standing.admin)
         assert isinstance(certificate, NodeCertificate)
         assert isinstance(admin, AdminCertificate)
-        host, renewal = standing.countersigner or admin.key, certificate.renewal
+        countersigner, renewal = standing.countersigner or admin.key, certificate.renewal
         last = read[-1]
         at = last.at if isinstance(last, Countersignature) else standing.serial
-        yield Entry(at, "admitted", node, host)
+        yield Entry(at, "admitted", node, countersigner)
         if renewal is not None:
             rekeyed = ", new WireGuard key" if renewal.former is not None else ""
-            yield Entry(renewal.at, CHANGED, node, admin.key, _allowed(standing.grant) + rekeyed)
+            yield Entry(renewal.at, CHANGED, node, admin.key, _describe_grant(standing.grant) + rekeyed)
     for node, leave in ledger.replica.leaves.items():
         yield Entry(leave.at, "left", node, node)
 
 
-def _rulings(ledger: Ledger) -> Iterator[Entry]:
+def _admin_entries(ledger: Ledger) -> Iterator[Entry]:
     """The entries for documents that admins and the root key have signed."""
     appointed = set()
-    for place, remove in ledger.replica.evicts.items():
+    for key, remove in ledger.replica.evicts.items():
         by = ledger.chain.issuer(remove.by)
         signer = by.key if by is not None else b""
-        if isinstance(remove, AdminRuling):
+        if isinstance(remove, AdminChange):
             about = ledger.chain.issuer(document_hash(remove.admin))
             if about is None or remove.part:
-                # If a ruling has several documents, only the first one is an entry.
+                # If an admin change has several documents, only the first one is an entry.
                 continue
             appointed.update([about.key] if remove.appoints else [])
             yield Entry(remove.at or about.serial, ADDED if remove.appoints else REMOVED, about.key, signer)
@@ -95,21 +95,21 @@ def _rulings(ledger: Ledger) -> Iterator[Entry]:
             detail = "it had expired" if expired else ""
             yield Entry(remove.at, "token-cancelled", remove.invite[:PREFIX_BYTES], signer, detail)
         elif not isinstance(remove, Confirmation) and not remove.lasts and not _is_list(remove, signer):
-            yield Entry(remove.at, "evicted", place, signer, remove.document.fields().text("reason", 4096, ""))
+            yield Entry(remove.at, "evicted", key, signer, remove.document.fields().text("reason", 4096, ""))
     for admin in ledger.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
-            # The first admin was not appointed by a ruling, but came with the mesh.
+            # The first admin was not appointed by an admin change, but came with the mesh.
             appointed.add(admin.key)
             yield Entry(admin.serial, ADDED, admin.key, admin.root)
 
 
-def _allowed(grant: Grant) -> str:
+def _describe_grant(grant: Grant) -> str:
     exit_too = ", exit" if grant.exit else ""
     return f"{grant.role.value}{exit_too}{''.join(f', {prefix}' for prefix in grant.prefixes)}"
 
 
 def _is_list(remove: Eviction, signer: bytes) -> bool:
-    return any(remove.node == listed_at(signer, part) for part in range(1, LISTS + 1))
+    return any(remove.node == history_list_key(signer, part) for part in range(1, LISTS + 1))
 
 
 def ids(found: Iterable[Entry]) -> frozenset[bytes]:
@@ -124,7 +124,7 @@ def lacking(ledger: Ledger, found: Iterable[Entry]) -> tuple[int, int]:
     listed, at = set[bytes](), 0
     for admin in ledger.roster.admins():
         for part in range(1, LISTS + 1):
-            known = ledger.replica.evicts.get(listed_at(admin.key, part))
+            known = ledger.replica.evicts.get(history_list_key(admin.key, part))
             if known is not None:
                 listed |= known.admitted
                 at = max(at, known.at)
@@ -166,7 +166,7 @@ def told(ledger: Ledger) -> dict[str, Any]:
     others: dict[bytes, str] = {admin.key: _founder(ledger, admin) or "an admin key" for admin in admins}
     others |= {admin.root: "the root key" for admin in admins}
 
-    def called(key: bytes) -> str:
+    def name_of(key: bytes) -> str:
         record = records.get(NodeKey(key))
         return record.name if record is not None else others.get(key, "")
 
@@ -174,9 +174,9 @@ def told(ledger: Ledger) -> dict[str, Any]:
         {
             "at": entry.at,
             "what": entry.what,
-            "name": called(entry.about),
+            "name": name_of(entry.about),
             "id": node_id(NodeKey(entry.about)),
-            "by": called(entry.by),
+            "by": name_of(entry.by),
             "signer": node_id(NodeKey(entry.by)),
             "detail": entry.detail,
         }

@@ -1,5 +1,4 @@
-"""The way of raw documents into the replica: all checks that a document passes before it counts, in one place and
-order.
+"""All checks that a raw document passes before it counts in the replica, in one place and order.
 
 The checks are: size and form, mesh, signature, certificate chain, then the order of the CRDT. A document that fails is
 counted by its error code and goes no further. The rest of the same message still counts.
@@ -10,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from immutables import Map
 
@@ -23,9 +23,9 @@ from smeg.documents.certificates import (
     NodeCertificate,
 )
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Record, Standing, unite
-from smeg.documents.removes import AdminRuling, Eviction, Leave, Remove
-from smeg.documents.rulings import is_ruling
+from smeg.documents.records import Record, Standing, deduplicate
+from smeg.documents.removes import AdminChange, Eviction, Leave, Remove
+from smeg.documents.rulings import is_valid_admin_change
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
@@ -45,14 +45,15 @@ ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 several others."""
 LATER = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents are known."""
-LATELY = 5.0
-MAX_LATELY = 256
+RECENT = 5.0
+MAX_RECENT = 256
 """For so many seconds annexes are recognised by their bytes, and at most so many of them. In a flood each annex arrives
 about six times in a second."""
 MAX_PACES = 1024
 """authors whose recent rates are remembered."""
 DOUBLE_COUNTER = "double-counter"
 """The code of the alarm for a node that used one counter for two documents."""
+S = TypeVar("S", bound=Record | Remove | Annex)
 
 
 @dataclass(slots=True)
@@ -82,13 +83,13 @@ class Intake:
         "_admins",
         "_alarmed",
         "_annex_bytes",
-        "_annex_paces",
+        "_annex_rates",
         "_chain",
-        "_lately",
-        "_lately_until",
         "_mesh",
         "_now",
-        "_paces",
+        "_recent_annexes",
+        "_recent_until",
+        "_record_rates",
         "_replica",
         "_verifier",
         "refused",
@@ -104,14 +105,14 @@ class Intake:
         """How many documents were refused, by error code."""
         self._alarmed: Map[NodeKey, int] = Map()
         """By node, the highest counter that was reported as used twice. Repetitions are not reported."""
-        self._paces = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_PACES)
+        self._record_rates = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_PACES)
         """Rates by author. An honest author writes at most one record a second."""
-        self._annex_paces = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_PACES)
+        self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_PACES)
         self._annex_bytes = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_PACES)
         self._now: float | None = None
-        self._lately: set[bytes] = set()
+        self._recent_annexes: set[bytes] = set()
         """Raw annexes that count, or that did until a newer one came."""
-        self._lately_until = 0.0
+        self._recent_until = 0.0
 
     def fork(self, replica: Replica, chain: Chain) -> Intake:
         """Make an intake for forks of its replica and chain. It begins with no refused documents and no rates of
@@ -128,16 +129,16 @@ class Intake:
         down.
         """
         self._now = now
-        if now is None or now >= self._lately_until:
-            self._lately.clear()
-            self._lately_until = (now or 0.0) + LATELY
+        if now is None or now >= self._recent_until:
+            self._recent_annexes.clear()
+            self._recent_until = (now or 0.0) + RECENT
         taken = Taken()
-        advertised: dict[bytes, Certificate] = {}
+        attached: dict[bytes, Certificate] = {}
         records: list[Record] = []
         removes: list[Leave | Eviction] = []
         annexes: list[Annex] = []
         for raw in documents:
-            if raw in self._lately:
+            if raw in self._recent_annexes:
                 continue
             try:
                 statement = self._verifier.read(raw)
@@ -153,16 +154,16 @@ class Intake:
                 case Annex():
                     annexes.append(statement)
                 case _:
-                    advertised[statement.document.hash] = statement
-        self._take_credentials(advertised, taken)
+                    attached[statement.document.hash] = statement
+        self._take_credentials(attached, taken)
         # The newest record comes first. The older ones are then neither verified nor passed on.
         for record in sorted(records, key=lambda record: record.counter, reverse=True):
-            self._guard(self._take_record, record, advertised, taken)
+            self._try_take(self._take_record, record, attached, taken)
         # Removes come after the records, because a leave counts only for a known node.
         for remove in removes:
-            self._guard(self._take_remove, remove, advertised, taken)
+            self._try_take(self._take_remove, remove, attached, taken)
         for annex in sorted(annexes, key=lambda annex: annex.counter, reverse=True):
-            self._guard(self._take_annex, annex, advertised, taken)
+            self._try_take(self._take_annex, annex, attached, taken)
         self._drop_displaced(taken)
         # Annexes are passed on in the order in which they were written.
         taken.annexes.reverse()
@@ -174,23 +175,23 @@ class Intake:
             taken.annexes = [annex for annex in taken.annexes if self._replica.holds(annex)]
         return taken
 
-    def _take_credentials(self, advertised: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_credentials(self, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
         # A countersignature brings its node certificate with it. Alone, the node certificate would be verified and then
         # forgotten.
-        later = [key for key, certificate in advertised.items() if isinstance(certificate, NodeCertificate)]
-        for key, certificate in advertised.items():
+        later = [key for key, certificate in attached.items() if isinstance(certificate, NodeCertificate)]
+        for key, certificate in attached.items():
             if isinstance(certificate, Countersignature):
-                self._count(self._chain.establish, key, advertised, taken)
+                self._try_establish(self._chain.establish, key, attached, taken)
             elif isinstance(certificate, AdminCertificate):
-                self._count(self._chain.establish_issuer, key, advertised, taken)
+                self._try_establish(self._chain.establish_issuer, key, attached, taken)
         for key in later:
             if key not in self._chain:
-                self._count(self._chain.establish, key, advertised, taken)
+                self._try_establish(self._chain.establish, key, attached, taken)
         if self._now is None:
             # These are invites that this node has made. Invites of others arrive with the nodes that used them.
-            for key, certificate in advertised.items():
+            for key, certificate in attached.items():
                 if isinstance(certificate, InviteCertificate) and key not in self._chain:
-                    self._count(self._chain.establish_invite, key, advertised, taken)
+                    self._try_establish(self._chain.establish_invite, key, attached, taken)
 
     def _drop_displaced(self, taken: Taken) -> None:
         """Forget the nodes whose credentials had to make room for others of the same invite."""
@@ -203,27 +204,30 @@ class Intake:
                 taken.changed[standing.node] = []
                 taken.first_seen.discard(standing.node)
 
-    def _count(
+    def _try_establish(
         self,
         establish: Callable[[bytes, Mapping[bytes, Certificate]], object],
         key: bytes,
-        advertised: Mapping[bytes, Certificate],
+        attached: Mapping[bytes, Certificate],
         taken: Taken,
     ) -> None:
         try:
-            establish(key, advertised)
+            establish(key, attached)
         except RemoteError as error:
             if error.problem.code in LATER:
-                taken.waiting.append(advertised[key].document.raw)
+                taken.waiting.append(attached[key].document.raw)
             else:
                 self.refused[error.problem.code] += 1
 
-    def _guard(
-        self, take: object, statement: Record | Remove | Annex, advertised: Mapping[bytes, Certificate], taken: Taken
+    def _try_take(
+        self,
+        take: Callable[[S, Mapping[bytes, Certificate], Taken], None],
+        statement: S,
+        attached: Mapping[bytes, Certificate],
+        taken: Taken,
     ) -> None:
-        assert callable(take)
         try:
-            take(statement, advertised, taken)
+            take(statement, attached, taken)
         except RemoteError as error:
             if error.problem.code in LATER:
                 taken.waiting.append(statement.raw)
@@ -232,27 +236,27 @@ class Intake:
             else:
                 self.refused[error.problem.code] += 1
 
-    def _take_record(self, record: Record, advertised: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_record(self, record: Record, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
         known = self._replica.records.get(record.node)
         if known is not None and (known.hash == record.hash or record.counter < known.counter):
             return
-        if known is not None and self._now is not None and not self._paces.holds(record.node, self._now):
+        if known is not None and self._now is not None and not self._record_rates.holds(record.node, self._now):
             raise RemoteError("author-rate", "this author writes too many records")
         if not self._verifier.signed(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
-        standing = self._chain.establish(record.credential, advertised)
+        standing = self._chain.establish(record.credential, attached)
         if standing.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        unite(record, standing)
+        deduplicate(record, standing)
         outcome = self._replica.add(record)
         if known is not None and self._now is not None:
             # The author's allowance is charged only after all checks. Otherwise others could use it up with forged
             # records.
-            self._paces.take(record.node, self._now)
+            self._record_rates.take(record.node, self._now)
         message = f"{record.name} published two records with counter {record.counter}"
-        self._watch_counter(outcome, record, message, taken)
+        self._check_counter(outcome, record, message, taken)
         if outcome in (Outcome.NEWER, Outcome.CONFLICT_TAKEN):
-            self._note(taken, record, known)
+            self._record_change(taken, record, known)
             if known is None or known.credential != record.credential:
                 taken.first_seen.add(record.node)
             before = self._chain.standing(known.credential) if known is not None else None
@@ -266,15 +270,15 @@ class Intake:
         record = self._replica.records.get(standing.node)
         return record is None or record.credential == standing.credential
 
-    def _watch_counter(self, outcome: Outcome, said: Record | Annex, message: str, taken: Taken) -> None:
+    def _check_counter(self, outcome: Outcome, statement: Record | Annex, message: str, taken: Taken) -> None:
         """Raise an alarm if a node used one counter for two documents."""
         conflict = outcome in (Outcome.CONFLICT_TAKEN, Outcome.CONFLICT_REFUSED)
-        if conflict and self._alarmed.get(said.node, 0) < said.counter:
-            self._alarmed = self._alarmed.set(said.node, said.counter)
+        if conflict and self._alarmed.get(statement.node, 0) < statement.counter:
+            self._alarmed = self._alarmed.set(statement.node, statement.counter)
             hint = "two daemons may be running with the same state; stop one, and evict the node if this continues"
             taken.alarms.append(Problem(DOUBLE_COUNTER, message, hint))
 
-    def _take_annex(self, annex: Annex, advertised: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_annex(self, annex: Annex, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
         record = self._replica.records.get(annex.node)
         if record is None:
             raise RemoteError("unknown-node", "the annex is from an unknown node")
@@ -284,19 +288,19 @@ class Intake:
                 self._remember(annex)
             return
         size = len(annex.raw)
-        paces = ((self._annex_paces, 1), (self._annex_bytes, size))
-        if self._now is not None and not all(pace.holds(annex.node, self._now, many) for pace, many in paces):
+        rates = ((self._annex_rates, 1), (self._annex_bytes, size))
+        if self._now is not None and not all(rate.holds(annex.node, self._now, amount) for rate, amount in rates):
             raise RemoteError("author-rate", "this author writes too many annexes")
         if not self._verifier.signed(annex, annex.node):
             raise RemoteError("bad-signature", "the annex is not signed by its node")
-        if self._has_ended(record, self._chain.establish(record.credential, advertised)):
+        if self._has_ended(record, self._chain.establish(record.credential, attached)):
             raise RemoteError("removed", "the annex is from a node that is no longer a member")
         outcome = self._replica.attach(annex)
         if self._now is not None:
-            for pace, many in paces:
-                pace.take(annex.node, self._now, many)
+            for rate, amount in rates:
+                rate.take(annex.node, self._now, amount)
         message = f"{record.name} published two annexes {annex.label} with counter {annex.counter}"
-        self._watch_counter(outcome, annex, message, taken)
+        self._check_counter(outcome, annex, message, taken)
         if outcome in (Outcome.NEWER, Outcome.CONFLICT_TAKEN):
             taken.annexes.append(annex)
             self._remember(annex)
@@ -304,24 +308,24 @@ class Intake:
     def _remember(self, annex: Annex) -> None:
         if self._now is None:
             return
-        if len(self._lately) >= MAX_LATELY:
-            self._lately.clear()
-        self._lately.add(annex.raw)
+        if len(self._recent_annexes) >= MAX_RECENT:
+            self._recent_annexes.clear()
+        self._recent_annexes.add(annex.raw)
 
-    def _take_remove(self, remove: Leave | Eviction, advertised: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_remove(self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
         known = self._replica.known_remove(remove)
         if known is not None and known.hash == remove.hash:
             return
-        if not self._verifier.signed(remove, self._signer(remove, advertised)):
+        if not self._verifier.signed(remove, self._signer(remove, attached)):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
-        if isinstance(remove, Eviction) and not self._stands(remove):
+        if isinstance(remove, Eviction) and not self._is_in_force(remove):
             # Only documents from disk, or from this node itself, get here.
             self._replica.spare(remove)
         elif self._replica.remove(remove) is Outcome.NEWER:
-            self._note(taken, remove, known)
-            if isinstance(remove, AdminRuling):
+            self._record_change(taken, remove, known)
+            if isinstance(remove, AdminChange):
                 # Evicts by the removed admin may be void now. The evicts that they had replaced then count again.
-                for node in self._replica.judge_evicts(self._stands):
+                for node in self._replica.reselect_evicts(self._is_in_force):
                     taken.changed.setdefault(node, [])
             about = remove.evicted if isinstance(remove, Eviction) else remove.node
             record = self._replica.records.get(about)
@@ -329,31 +333,31 @@ class Intake:
             if record is not None and standing is not None and self._has_ended(record, standing):
                 # A node whose membership has ended must not keep the room that its annexes take.
                 self._replica.forget(about)
-                self._lately.clear()
+                self._recent_annexes.clear()
 
-    def _signer(self, remove: Leave | Eviction, advertised: Mapping[bytes, Certificate]) -> bytes:
+    def _signer(self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate]) -> bytes:
         """The key that must have signed a remove. Raises `RemoteError` if nobody may sign it."""
         if isinstance(remove, Leave):
             if remove.node not in self._replica.records:
                 raise RemoteError("unknown-node", "an unknown node leaves")
             return remove.node
-        admin = self._chain.establish_issuer(remove.by, advertised)
-        if isinstance(remove, AdminRuling):
-            self._check_ruling(remove, admin)
-        elif remove.node != remove.place(admin.key):
+        admin = self._chain.establish_issuer(remove.by, attached)
+        if isinstance(remove, AdminChange):
+            self._check_admin_change(remove, admin)
+        elif remove.node != remove.expected_key(admin.key):
             raise RemoteError("malformed", "the removal is stored under the wrong key")
-        elif self._now is not None and not self._stands(remove):
+        elif self._now is not None and not self._is_in_force(remove):
             raise RemoteError("admin-removed", "the eviction is by a node that is no longer an admin")
         return admin.key
 
-    def _stands(self, evict: Eviction) -> bool:
-        return isinstance(evict, AdminRuling) or self._admins.stands(evict.by, evict.hash)
+    def _is_in_force(self, evict: Eviction) -> bool:
+        return isinstance(evict, AdminChange) or self._admins.is_in_force(evict.by, evict.hash)
 
-    def _check_ruling(self, remove: AdminRuling, by: AdminCertificate) -> None:
-        """Check that a ruling is about an admin, and store that admin's certificate."""
+    def _check_admin_change(self, remove: AdminChange, by: AdminCertificate) -> None:
+        """Check that an admin change is about an admin, and store that admin's certificate."""
         about = self._verifier.read(remove.admin)
-        if not isinstance(about, AdminCertificate) or not is_ruling(remove, about, by):
-            raise RemoteError("malformed", "the ruling is about nobody, or stored under the wrong key")
+        if not isinstance(about, AdminCertificate) or not is_valid_admin_change(remove, about, by):
+            raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self._chain.establish_issuer(about.document.hash, {about.document.hash: about})
 
     def _has_ended(self, record: Record, standing: Standing) -> bool:
@@ -365,7 +369,7 @@ class Intake:
             for remove in removes
         )
 
-    def _note(self, taken: Taken, statement: Record | Remove, replaced: Record | Remove | None) -> None:
+    def _record_change(self, taken: Taken, statement: Record | Remove, replaced: Record | Remove | None) -> None:
         taken.changed.setdefault(statement.node, []).append(statement)
         if replaced is not None and self._replica.spares.get(statement.node) is not replaced:
             taken.obsolete.append(replaced.hash)

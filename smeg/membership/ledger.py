@@ -25,7 +25,7 @@ class Ledger:
         self.replica = Replica()
         self.chain = Chain(mesh, verifier)
         self.roster = Roster(mesh, self.replica, self.chain)
-        self.chain.is_confirmed = self.roster.is_confirmed
+        self.chain.is_confirmed = self.roster.removals.is_confirmed
         self.intake = Intake(mesh, self.replica, self.chain, verifier)
         self.repair = Repair(self.replica, self.chain)
 
@@ -51,7 +51,7 @@ class Ledger:
         made.replica = self.replica.fork()
         made.chain = self.chain.fork()
         made.roster = self.roster.fork(made.replica, made.chain)
-        made.chain.is_confirmed = made.roster.is_confirmed
+        made.chain.is_confirmed = made.roster.removals.is_confirmed
         made.intake = self.intake.fork(made.replica, made.chain)
         made.repair = Repair(made.replica, made.chain)
         return made

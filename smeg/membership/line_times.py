@@ -1,4 +1,4 @@
-"""Round-trip times to other hosts. Each mesh is told the times of its members that are long enough to matter.
+"""Round-trip times to other hosts. Each mesh gets the times of its members that are long enough to matter.
 
 The kernel measures every gossip connection. Code that waits for other answers, such as WireGuard handshakes, learns
 from here how long they may take.
@@ -28,7 +28,7 @@ class LineTimes:
     def __init__(self, switchboard: Switchboard) -> None:
         self._switchboard = switchboard
         self._lines: OrderedDict[bytes, RoundTrip] = OrderedDict()
-        self._told: dict[str, m.LinesMeasured] = {}
+        self._reported: dict[str, m.LinesMeasured] = {}
         self._stale = False
 
     def measured(self, curve: bytes, line: RoundTrip) -> None:
@@ -45,7 +45,7 @@ class LineTimes:
         self._stale = True
 
     def mesh_stopped(self, mesh: str) -> None:
-        self._told.pop(mesh, None)
+        self._reported.pop(mesh, None)
 
     def changes(self) -> list[m.LinesMeasured]:
         """Messages to the meshes for which something has changed since the last call."""
@@ -53,20 +53,20 @@ class LineTimes:
             return []
         self._stale = False
         slow = {curve: line for curve, line in self._lines.items() if line.smoothed >= SLOW}
-        if not slow and not self._told:
+        if not slow and not self._reported:
             return []
-        every = len(slow) == len(self._lines)
-        least = min(slow.values(), key=lambda line: line.smoothed) if slow and every else UNKNOWN
+        all_slow = len(slow) == len(self._lines)
+        least = min(slow.values(), key=lambda line: line.smoothed) if slow and all_slow else UNKNOWN
         out = []
         for mesh in self._switchboard.meshes():
-            before = self._told.get(mesh, m.LinesMeasured(mesh, 0, {}, {}, UNKNOWN))
+            before = self._reported.get(mesh, m.LinesMeasured(mesh, 0, {}, {}, UNKNOWN))
             holders = self._switchboard.holders(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.standing.wireguard: slow[curve] for curve, member in holders.items()}
-            told = m.LinesMeasured(mesh, before.version, members, tunnels, least)
-            if told != before:
-                self._told[mesh] = told = replace(told, version=before.version + 1)
-                out.append(told)
+            message = m.LinesMeasured(mesh, before.version, members, tunnels, least)
+            if message != before:
+                self._reported[mesh] = message = replace(message, version=before.version + 1)
+                out.append(message)
         return out
 
 

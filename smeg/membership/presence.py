@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from smeg.documents.attendance import BEGINNING, DAY, MOST_SEEN, read_attendance
+from smeg.documents.attendance import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, read_attendance
 from smeg.documents.certificates import TERM, AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record, Standing
@@ -38,49 +38,49 @@ FARTHEST = 256
 
 
 class Presence:
-    """Decides by the documents of a mesh which members stay. It remembers what it has read until the next `look`."""
+    """Decides by the documents of a mesh which members stay. It caches what it has read until the next `refresh`."""
 
-    __slots__ = ("_admins", "_chain", "_found", "_looked_at", "_replica")
+    __slots__ = ("_admins", "_cache", "_cache_key", "_chain", "_replica")
 
     def __init__(self, replica: Replica, chain: CertificateStore, admins: Admins) -> None:
         self._replica = replica
         self._chain = chain
         self._admins = admins
-        self._found: tuple[Sightings, frozenset[NodeKey]] | None = None
+        self._cache: tuple[Sightings, frozenset[NodeKey]] | None = None
         """The sightings, and the nodes that are admins. None until the certificate of a member has ended."""
-        self._looked_at: tuple[object, int] | None = None
+        self._cache_key: tuple[object, int] | None = None
         """The records that were read, and the day on which they were."""
 
-    def share(self, other: Presence) -> None:
-        """Take over what another `Presence` has read."""
-        self._found, self._looked_at = other._found, other._looked_at
+    def copy_from(self, other: Presence) -> None:
+        """Use the cache of another `Presence`."""
+        self._cache, self._cache_key = other._cache, other._cache_key
 
-    def look(self, unheard: Collection[NodeKey], wall: int, anew: bool) -> bool:
-        """Read the records again if one has changed, if the day is another, or if `anew` is set. Returns whether they
-        were read. Records of `unheard` nodes do not count."""
-        day, before = wall // DAY, self._looked_at
-        if not anew and before is not None and before[0] is self._replica.records and before[1] == day:
+    def refresh(self, ignored: Collection[NodeKey], wall: int, force: bool) -> bool:
+        """Read the records again if one has changed, if the day is another, or if `force` is set. Returns whether they
+        were read. Records of `ignored` nodes do not count."""
+        day, before = wall // DAY, self._cache_key
+        if not force and before is not None and before[0] is self._replica.records and before[1] == day:
             return False
-        self._looked_at, self._found = (self._replica.records, day), self._read(unheard, wall)
+        self._cache_key, self._cache = (self._replica.records, day), self._read(ignored, wall)
         return True
 
     def stays(self, standing: Standing, wall: int) -> bool:
         """Whether a node is a member although its certificate has ended."""
         admin = self._chain.issuer(standing.admin)
-        if is_brief(standing, admin if isinstance(admin, AdminCertificate) else None):
+        if is_time_limited(standing, admin if isinstance(admin, AdminCertificate) else None):
             return False
-        sightings, admins = self._found = self._found or self._read((), wall)
+        sightings, admins = self._cache = self._cache or self._read((), wall)
         return sightings.stays(self._replica.records[standing.node], standing.expires, admins, wall)
 
     def proof(self, standing: Standing, wall: int) -> list[Record]:
         """Some of the records that prove why a node does not stay."""
-        if self._found is None:
+        if self._cache is None:
             return []
-        sightings, admins = self._found
+        sightings, admins = self._cache
         missing = sightings.proof(standing.node, standing.expires, admins, wall)
         return [self._replica.records[node] for node in missing if node in self._replica.records]
 
-    def _read(self, unheard: Collection[NodeKey], wall: int) -> tuple[Sightings, frozenset[NodeKey]]:
+    def _read(self, ignored: Collection[NodeKey], wall: int) -> tuple[Sightings, frozenset[NodeKey]]:
         records, current = self._replica.records, self._admins.current()
         # The key of the first admin is not the key of its node. So this node is recognised by the serial number.
         serials = {admin.serial for admin in current if admin.key not in records}
@@ -91,7 +91,7 @@ class Presence:
                 ended.add(node)
             if standing is not None and standing.countersigner is None and standing.serial in serials:
                 admins.add(node)
-        return Sightings(records, ended | admins, unheard), frozenset(admins)
+        return Sightings(records, ended | admins, ignored), frozenset(admins)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,13 +104,13 @@ class _Missed:
 
 
 class Sightings:
-    """The days on which the nodes in `about` were seen or missed, by the records of a mesh. Records of `unheard` nodes
+    """The days on which the nodes in `about` were seen or missed, by the records of a mesh. Records of `ignored` nodes
     do not count."""
 
     __slots__ = ("_latest", "_missed", "_records", "_seen")
 
     def __init__(
-        self, records: Mapping[NodeKey, Record], about: Collection[NodeKey], unheard: Collection[NodeKey] = ()
+        self, records: Mapping[NodeKey, Record], about: Collection[NodeKey], ignored: Collection[NodeKey] = ()
     ) -> None:
         self._records = records
         self._seen: defaultdict[NodeKey, list[tuple[int, int]]] = defaultdict(list)
@@ -120,22 +120,22 @@ class Sightings:
         """The latest date that two nodes have reached by their records. This host's clock cannot make it wrong."""
         nodes = sorted(records)
         days: list[int] = []
-        for place, node in enumerate(nodes):
-            said = read_attendance(records[node].attendance)
-            if said is None or node in unheard:
+        for index, node in enumerate(nodes):
+            report = read_attendance(records[node].attendance)
+            if report is None or node in ignored:
                 continue
-            days.append(said.day)
-            if not said.seen:
+            days.append(report.day)
+            if not report.seen:
                 continue
-            for other in _following(nodes, place, next(reversed(said.seen))):
+            for other in _following(nodes, index, next(reversed(report.seen))):
                 if other not in about:
                     continue
-                day = said.seen.get(other[:BEGINNING], 0)
-                if day < said.day:
-                    self._missed[other].append(_Missed(node, max(day, said.since), said.day))
+                day = report.seen.get(other[:KEY_PREFIX_BYTES], 0)
+                if day < report.day:
+                    self._missed[other].append(_Missed(node, max(day, report.since), report.day))
                 if day:
                     own = read_attendance(records[other].attendance)
-                    self._seen[other].append((day if own is None else min(day, own.day), said.since))
+                    self._seen[other].append((day if own is None else min(day, own.day), report.since))
         self._latest = sorted(days)[-2] if len(days) > 1 else 0
 
     def stays(self, record: Record, ended: int, admins: Collection[NodeKey], wall: int) -> bool:
@@ -159,7 +159,7 @@ class Sightings:
             # The newest record of a member may be a month old.
             if wall // DAY - since >= YEAR and missed.until - since >= YEAR - MONTH:
                 found.append(missed.by)
-        return found[:MOST_SEEN]
+        return found[:MAX_NAMED_UP]
 
     def _last(self, node: NodeKey, ended: int, admins: Collection[NodeKey], until: int = EVER) -> int:
         """The last day on which a node was certainly up. Only members that were up before the day `until` are believed.
@@ -176,19 +176,19 @@ class Sightings:
         return own is not None and own.since <= ended and seen >= ended + REFUSED
 
 
-def _following(nodes: list[NodeKey], place: int, last: bytes) -> Iterator[NodeKey]:
-    """The nodes after the one at `place`, up to the one whose key begins with `last`. After the end of the list this
+def _following(nodes: list[NodeKey], index: int, last: bytes) -> Iterator[NodeKey]:
+    """The nodes after the one at `index`, up to the one whose key begins with `last`. After the end of the list this
     goes on from its start."""
-    own = nodes[place][:BEGINNING]
+    own = nodes[index][:KEY_PREFIX_BYTES]
     for step in range(1, min(len(nodes) - 1, FARTHEST) + 1):
-        other = nodes[(place + step) % len(nodes)]
-        begins = other[:BEGINNING]
-        if not (own < begins <= last if own < last else begins > own or begins <= last):
+        other = nodes[(index + step) % len(nodes)]
+        prefix = other[:KEY_PREFIX_BYTES]
+        if not (own < prefix <= last if own < last else prefix > own or prefix <= last):
             return
         yield other
 
 
-def is_brief(standing: Standing, admin: AdminCertificate | None) -> bool:
+def is_time_limited(standing: Standing, admin: AdminCertificate | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
     term and could have given more. A serial number is the time of signing, or later if a clock was ahead."""
     lasts = standing.expires - standing.serial

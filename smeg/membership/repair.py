@@ -31,9 +31,9 @@ MAX_RANGES = 16
 """ranges that one message may describe."""
 MAX_LISTED = 4 * LEAF
 """The most nodes in a listing, and in the range with which it is compared."""
-_BEGINNING = 8
+_KEY_PREFIX = 8
 """bytes at the beginning of a key that name its node."""
-_ENTRY = _BEGINNING + DIGEST_BYTES
+_ENTRY = _KEY_PREFIX + DIGEST_BYTES
 """bytes of a node in a listing."""
 _NAME = 8
 """bytes of an annex's hash that name it. If a node makes two annexes with the same name, it harms itself alone."""
@@ -60,17 +60,17 @@ class Repair:
                 (digest,) = expect(items, DIGEST_BYTES)
                 return [] if digest == self._replica.digest.of() else self._ranges([""])
             case Word.PARTS:
-                return self._compare_parts(_told(items))
+                return self._compare_parts(_read_ranges(items))
             case Word.LISTING:
-                return self._compare_listings(_told(items))
+                return self._compare_listings(_read_ranges(items))
             case Word.NEED:
                 return self.documents(self._named(items))
             case Word.WANT:
                 return self._statements(self._named(items))
             case Word.HELD:
-                return self._beside(*_held(items))
+                return self._compare_annexes(*_read_annex_names(items))
             case Word.LACK:
-                node, names = _held(items)
+                node, names = _read_annex_names(items)
                 return _payloads(Word.DOCUMENTS, self._annexes(node, names))
             case _:
                 raise RemoteError("malformed", f"{word.name} is not a message of membership gossip")
@@ -114,9 +114,9 @@ class Repair:
 
     def _statements(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes without certificates. The other side has these, or else asks for them."""
-        return _payloads(Word.DOCUMENTS, (bundle for node in nodes for bundle in self._said(node)))
+        return _payloads(Word.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
 
-    def _said(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
+    def _documents_of(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
         """All documents about a node and by it, except certificates and the annexes with these names."""
         return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, held)]
 
@@ -126,12 +126,12 @@ class Repair:
     def _names(self, node: NodeKey) -> list[bytes]:
         return [annex.hash[:_NAME] for annex in self._replica.said(node)]
 
-    def _beside(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
+    def _compare_annexes(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
         """The answer to a member that holds these annexes of a node: the documents that it lacks and, if it has annexes
         that are unknown here, a request for them."""
         names = self._names(node)
         lack = [] if held.issubset(names) else [pack(Word.LACK, [node, b"".join(names)])]
-        return [*_payloads(Word.DOCUMENTS, self._said(node, held)), *lack]
+        return [*_payloads(Word.DOCUMENTS, self._documents_of(node, held)), *lack]
 
     def _ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """The answer about ranges that differ: listings of the small ones, and the digests of the parts of the
@@ -143,17 +143,17 @@ class Repair:
             if digest.size(digits) > LEAF and len(digits) < MAX_DEPTH:
                 parts.append([digits.encode(), b"".join(digest.parts(digits))])
             else:
-                entries = (key[:_BEGINNING] + of for key, of in digest.listing(digits).items())
+                entries = (key[:_KEY_PREFIX] + of for key, of in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
         return [
             *_payloads(Word.PARTS, parts, 2 * MAX_RANGES),
             *_payloads(Word.LISTING, listings, 2 * MAX_RANGES),
         ]
 
-    def _compare_parts(self, told: list[tuple[str, bytes]]) -> list[bytes]:
+    def _compare_parts(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
         differ: list[str] = []
-        lacked: list[NodeKey] = []
-        for digits, theirs in told:
+        they_lack: list[NodeKey] = []
+        for digits, theirs in ranges:
             if len(theirs) != FAN_OUT * DIGEST_BYTES:
                 raise RemoteError("malformed", "the number of parts is wrong")
             for part, ours in enumerate(self._replica.digest.parts(digits)):
@@ -161,43 +161,43 @@ class Repair:
                 digest = theirs[part * DIGEST_BYTES : (part + 1) * DIGEST_BYTES]
                 if digest == EMPTY:
                     # The other side has nothing in this part, so it lacks everything that is here.
-                    lacked += self._replica.digest.listing(child)
+                    they_lack += self._replica.digest.listing(child)
                 elif digest != ours:
                     differ.append(child)
-        return [*self._ranges(differ), *self.documents(lacked)]
+        return [*self._ranges(differ), *self.documents(they_lack)]
 
-    def _compare_listings(self, told: list[tuple[str, bytes]]) -> list[bytes]:
+    def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
         large: list[str] = []
-        lacked: list[NodeKey] = []
+        they_lack: list[NodeKey] = []
         differ: list[NodeKey] = []
-        lacking: list[bytes] = []
-        for digits, listing in told:
-            theirs = dict.fromkeys(_listed(listing))
+        we_lack: list[bytes] = []
+        for digits, listing in ranges:
+            theirs = dict.fromkeys(_read_listing(listing))
             if self._replica.digest.size(digits) > MAX_LISTED:
                 # A node that follows the protocol does not list a range that is large here.
                 large.append(digits)
                 continue
-            ours = {key: key[:_BEGINNING] + digest for key, digest in self._replica.digest.listing(digits).items()}
-            names = {entry[:_BEGINNING] for entry in theirs}
-            lacked += [key for key in ours if key[:_BEGINNING] not in names]
-            changed = [key for key, entry in ours.items() if key[:_BEGINNING] in names and entry not in theirs]
+            ours = {key: key[:_KEY_PREFIX] + digest for key, digest in self._replica.digest.listing(digits).items()}
+            names = {entry[:_KEY_PREFIX] for entry in theirs}
+            they_lack += [key for key in ours if key[:_KEY_PREFIX] not in names]
+            changed = [key for key, entry in ours.items() if key[:_KEY_PREFIX] in names and entry not in theirs]
             differ += changed
             # Anybody can make keys with the same beginning. So an entry that is not here belongs to another node,
             # unless a node with this beginning is asked for anyway.
-            here = {*ours.values(), *(key[:_BEGINNING] for key in changed)}
-            lacking += [entry[:_BEGINNING] for entry in theirs if not here & {entry, entry[:_BEGINNING]}]
-        out = [*self._ranges(large), *self.documents(lacked)]
+            here = {*ours.values(), *(key[:_KEY_PREFIX] for key in changed)}
+            we_lack += [entry[:_KEY_PREFIX] for entry in theirs if not here & {entry, entry[:_KEY_PREFIX]}]
+        out = [*self._ranges(large), *self.documents(they_lack)]
         out += _payloads(Word.DOCUMENTS, ([s.raw] for key in differ for s in self._replica.statements(key)))
         annexed = [key for key in differ if key in self._replica.annexes]
         out += [pack(Word.HELD, [key, b"".join(self._names(key))]) for key in annexed]
         plain = [key for key in differ if key not in self._replica.annexes]
-        out += _payloads(Word.WANT, ([key[:_BEGINNING]] for key in plain), MAX_NODES)
-        return [*out, *_payloads(Word.NEED, ([name] for name in lacking), MAX_NODES)]
+        out += _payloads(Word.WANT, ([key[:_KEY_PREFIX]] for key in plain), MAX_NODES)
+        return [*out, *_payloads(Word.NEED, ([name] for name in we_lack), MAX_NODES)]
 
     def _named(self, items: list[bytes]) -> list[NodeKey]:
         """The nodes whose keys begin with these items, each once."""
-        beginnings = (item for item in items[:MAX_NODES] if _BEGINNING <= len(item) <= KEY_BYTES)
-        return list(dict.fromkeys(key for one in beginnings for key in self._replica.digest.listing(one.hex())))
+        prefixes = (item for item in items[:MAX_NODES] if _KEY_PREFIX <= len(item) <= KEY_BYTES)
+        return list(dict.fromkeys(key for one in prefixes for key in self._replica.digest.listing(one.hex())))
 
 
 def _payloads(word: Word, bundles: Iterable[list[bytes]], most: int = MAX_ITEMS) -> list[bytes]:
@@ -217,21 +217,21 @@ def _payloads(word: Word, bundles: Iterable[list[bytes]], most: int = MAX_ITEMS)
     return [*payloads, pack(word, waiting)] if waiting else payloads
 
 
-def _told(items: list[bytes]) -> list[tuple[str, bytes]]:
+def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
     """The ranges in a message, and what the message says about each."""
     if len(items) % 2 or len(items) > 2 * MAX_RANGES:
         raise RemoteError("malformed", "the number of ranges is wrong")
     return [(_digits(digits), of) for digits, of in zip(items[::2], items[1::2], strict=True)]
 
 
-def _listed(listing: bytes) -> list[bytes]:
+def _read_listing(listing: bytes) -> list[bytes]:
     """The entries of a listing."""
     if len(listing) % _ENTRY or len(listing) > MAX_LISTED * _ENTRY:
         raise RemoteError("malformed", "the list has the wrong length")
     return [listing[at : at + _ENTRY] for at in range(0, len(listing), _ENTRY)]
 
 
-def _held(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
+def _read_annex_names(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
     """The node in a message, and the names of its annexes."""
     node, names = expect(items, KEY_BYTES, None)
     if len(names) % _NAME or len(names) > MAX_ANNEXES * _NAME:

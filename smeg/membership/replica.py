@@ -31,7 +31,7 @@ from immutables import Map
 from smeg.documents.annexes import MAX_AHEAD, MAX_ANNEXES, Annex, oldest
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_STEP, Record
-from smeg.documents.removes import AdminRuling, Eviction, Leave, Remove
+from smeg.documents.removes import AdminChange, Eviction, Leave, Remove
 from smeg.errors import RemoteError
 from smeg.membership.range_digest import RangeDigest
 
@@ -59,12 +59,12 @@ class Replica:
         "_digest",
         "_dropped",
         "_stale",
+        "admin_changes",
         "annexes",
         "evicts",
         "lasting",
         "leaves",
         "records",
-        "rulings",
         "spares",
     )
 
@@ -75,8 +75,8 @@ class Replica:
         self.leaves: Map[NodeKey, Leave] = Map()
         self.annexes: Map[NodeKey, Map[str, Annex]] = Map()
         """By node and label. Nodes without annexes have no entry."""
-        self.rulings: Map[NodeKey, AdminRuling] = Map()
-        """The evicts that are rulings about admins."""
+        self.admin_changes: Map[NodeKey, AdminChange] = Map()
+        """The evicts that are admin changes about admins."""
         self.lasting: Map[NodeKey, frozenset[NodeKey]] = Map()
         """By evicted node: the keys under which its lasting evictions are kept."""
         self.spares: Map[NodeKey, Eviction] = Map()
@@ -91,7 +91,7 @@ class Replica:
         """Make another replica with the same content, which changes on its own."""
         made = Replica()
         made.records, made.evicts, made.leaves = self.records, self.evicts, self.leaves
-        made.annexes, made.rulings, made.spares = self.annexes, self.rulings, self.spares
+        made.annexes, made.admin_changes, made.spares = self.annexes, self.admin_changes, self.spares
         made.lasting = self.lasting
         made._digest = self.digest.fork()
         return made
@@ -148,13 +148,13 @@ class Replica:
         if isinstance(remove, Leave):
             self.leaves = self.leaves.set(remove.node, remove)
         else:
-            self._place(remove)
+            self._index_lasting(remove)
             replaced = self.evicts.get(remove.node)
             self.evicts = self.evicts.set(remove.node, remove)
             if replaced is not None and replaced.by != remove.by:
                 self.spare(replaced)
-            if isinstance(remove, AdminRuling):
-                self.rulings = self.rulings.set(remove.node, remove)
+            if isinstance(remove, AdminChange):
+                self.admin_changes = self.admin_changes.set(remove.node, remove)
         self._stale[remove.node] = None
         return Outcome.NEWER
 
@@ -164,13 +164,13 @@ class Replica:
 
     def spare(self, evict: Eviction) -> None:
         """Keep an evict that does not count now, but may count after an admin was removed."""
-        self._place(evict)
+        self._index_lasting(evict)
         known = self.spares.get(evict.node)
         if known is not None and known.hash != evict.hash:
             self._dropped.append(known.hash)
         self.spares = self.spares.set(evict.node, evict)
 
-    def _place(self, evict: Eviction) -> None:
+    def _index_lasting(self, evict: Eviction) -> None:
         if evict.lasts:
             known = self.lasting.get(evict.evicted, frozenset())
             self.lasting = self.lasting.set(evict.evicted, known | {evict.node})
@@ -179,10 +179,10 @@ class Replica:
         """All evicts of a node that count."""
         if not self.evicts:
             return []
-        found = (self.evicts.get(place) for place in (node, *self.lasting.get(node, ())))
+        found = (self.evicts.get(key) for key in (node, *self.lasting.get(node, ())))
         return [evict for evict in found if evict is not None]
 
-    def judge_evicts(self, stands: Callable[[Eviction], bool]) -> list[NodeKey]:
+    def reselect_evicts(self, stands: Callable[[Eviction], bool]) -> list[NodeKey]:
         """Let only those evicts count for which `stands` is true, and keep the others as spares. Returns the keys under
         which another evict counts now, or none."""
         changed = []

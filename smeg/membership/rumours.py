@@ -30,14 +30,14 @@ class News:
     statements: dict[tuple[NodeKey, type[Record | Remove | Annex], str], bytes] = field(default_factory=dict)
     """Raw statements. A newer one replaces an older one of the same kind about the same node and, for annexes, under
     the same label."""
-    heard_from: set[NodeKey] = field(default_factory=set)
+    senders: set[NodeKey] = field(default_factory=set)
 
     def payloads(self) -> Iterator[bytes]:
         return chunks(Word.DOCUMENTS, [*self.certificates, *self.statements.values()])
 
     def is_known_to(self, node: NodeKey) -> bool:
         """Whether this node has sent all of the news."""
-        return self.heard_from == {node}
+        return self.senders == {node}
 
 
 class Rumours:
@@ -46,9 +46,9 @@ class Rumours:
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         self._news = News()
-        self._told_at = -RUMOUR_WINDOW
+        self._sent_at = -RUMOUR_WINDOW
         self.due_at: float | None = None
-        """When the neighbours are told; None while there is nothing new."""
+        """When the news goes to the neighbours; None while there is nothing new."""
 
     def add(self, taken: Taken, sender: NodeKey | None, now: float) -> None:
         """Note the documents that count now. `sender` is the member that sent them; None for documents from this node,
@@ -66,13 +66,13 @@ class Rumours:
             self._news.statements[annex.node, Annex, annex.label] = annex.raw
         if taken.changed or taken.annexes:
             if sender is not None:
-                self._news.heard_from.add(sender)
+                self._news.senders.add(sender)
             if self.due_at is None:
-                self.due_at = max(now, self._told_at + RUMOUR_WINDOW)
+                self.due_at = max(now, self._sent_at + RUMOUR_WINDOW)
 
     def take(self, now: float) -> News | None:
         """The news, if it is due now."""
         if self.due_at is None or now < self.due_at:
             return None
-        news, self._news, self.due_at, self._told_at = self._news, News(), None, now
+        news, self._news, self.due_at, self._sent_at = self._news, News(), None, now
         return news

@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.documents.addresses import MESH_ID
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.found_at import gossip_places
+from smeg.documents.found_at import gossip_endpoints
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import RemoteError
@@ -27,7 +27,7 @@ members."""
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """The way to reach a node: its CURVE key, and the endpoints to dial if there is no connection. Most clients have no
+    """How to reach a node: its CURVE key, and the endpoints to dial if there is no connection. Most clients have no
     endpoints."""
 
     curve: bytes
@@ -35,7 +35,7 @@ class Line:
 
 
 class Curves(Container[bytes]):
-    """The CURVE keys of all members of all meshes. This view only tells whether it has a key."""
+    """The CURVE keys of all members of all meshes. This view only supports `in`."""
 
     def __init__(self, members: dict[str, Members]) -> None:
         self._members = members
@@ -48,7 +48,7 @@ class Switchboard:
     def __init__(self) -> None:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
-        self._found: dict[str, Mapping[bytes, Endpoint]] = {}
+        self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
         """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
         self.curves = Curves(self._members)
         """Always shows the current members."""
@@ -60,15 +60,15 @@ class Switchboard:
 
     def mesh_stopped(self, mesh: str) -> None:
         self._members.pop(mesh, None)
-        self._found.pop(mesh, None)
-        self._dialled = {place: endpoints for place, endpoints in self._dialled.items() if place[0] != mesh}
+        self._code_endpoints.pop(mesh, None)
+        self._dialled = {key: endpoints for key, endpoints in self._dialled.items() if key[0] != mesh}
 
     def dialled(self, message: m.Dial) -> None:
         """Note that this node dials the owner of a key. From now on the owner may answer as a stranger."""
         self._dialled[message.mesh, message.curve] = message.endpoints
 
     def found_at(self, message: m.MembersFoundAt) -> None:
-        self._found[message.mesh] = message.places
+        self._code_endpoints[message.mesh] = message.places
 
     def meshes(self) -> list[str]:
         """The meshes whose members are known here, or for which a node was dialled."""
@@ -107,8 +107,10 @@ class Switchboard:
         return tuple(dict.fromkeys(endpoint for peer in peers for endpoint in self._published(*peer)))
 
     def _published(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
-        found = self._found.get(mesh)
-        return gossip_places(found.get(member.standing.curve), member.record.gossip) if found else member.record.gossip
+        found = self._code_endpoints.get(mesh)
+        return (
+            gossip_endpoints(found.get(member.standing.curve), member.record.gossip) if found else member.record.gossip
+        )
 
     def peers(self, but: NodeKey) -> Iterator[bytes]:
         """The CURVE keys of all peers, except the node `but`."""
@@ -124,17 +126,17 @@ class Switchboard:
         if member is None:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
         # A token or another host may know other endpoints. The member may have moved since it signed its record.
-        told = self._dialled.get((mesh, member.standing.curve), ())
+        dialled = self._dialled.get((mesh, member.standing.curve), ())
         known = self._published(mesh, member)
-        endpoints = tuple(dict.fromkeys((*known, *told))) if told else known
+        endpoints = tuple(dict.fromkeys((*known, *dialled))) if dialled else known
         if member.role is Role.CLIENT:
             # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
             # others out.
-            endpoints = tuple(place for place in endpoints if self.is_near(place.host))
+            endpoints = tuple(each for each in endpoints if self.is_near(each.host))
         return Line(member.standing.curve, endpoints)
 
     def line(self, message: m.SendMember | m.SendGuest) -> Line:
-        """The way to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
+        """How to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
         if isinstance(message, m.SendGuest):
             return Line(message.to, self._dialled.get((message.mesh, message.to), ()))
         return self.member(message.mesh, message.to)

@@ -35,7 +35,7 @@ class MembersChanged:
 
 @dataclass(frozen=True, slots=True)
 class AuthorityChanged:
-    """The certificates and rulings of the admins."""
+    """The documents that admins have signed."""
 
     mesh: str
     issuers: Mapping[bytes, AdminCertificate | InviteCertificate]
@@ -43,7 +43,7 @@ class AuthorityChanged:
     admins: tuple[AdminCertificate, ...]
     """All admins, beginning with the one that has been an admin for longest."""
     evicts: Mapping[NodeKey, Eviction]
-    """All evicts, and all rulings about admins and invites: see `documents.removes`."""
+    """All evictions, and all other documents of admins in that form: see `documents.removes`."""
     credentials: Mapping[bytes, Standing] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
 

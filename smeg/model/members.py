@@ -116,15 +116,15 @@ class Members(Mapping[NodeKey, Member]):
     """`Members()` is empty. `of` and `change` make other tables."""
 
     __slots__ = (
-        "_able",
         "_by_address",
         "_by_curve",
-        "_old",
-        "_restless",
+        "_declared_clients",
+        "_possible_peers",
+        "_release_1",
         "_rings",
-        "_rings_are_these",
-        "_say_client",
+        "_rings_are_current",
         "_table",
+        "_without_calm",
         "metered",
         "ranks",
         "reading",
@@ -136,18 +136,18 @@ class Members(Mapping[NodeKey, Member]):
         self._by_curve: Map[bytes, NodeKey] = Map()
         self._by_address: Map[IPv6Address, NodeKey] = Map()
         self._rings: Rings | None = None
-        self._rings_are_these = False
+        self._rings_are_current = False
         """Whether `_rings` belongs to exactly these members. Otherwise it belongs to similar ones, and `rings` makes
         the right ones from it when they are needed."""
         self.ranks = Ranks.of(())
         """All keys, sorted."""
-        self._able = 0
+        self._possible_peers = 0
         """The number of members that may be peers according to their certificates."""
-        self._old = 0
+        self._release_1 = 0
         """The number of members that run release 1."""
-        self._restless = 0
+        self._without_calm = 0
         """The number of members that expect an epoch in every interval."""
-        self._say_client: frozenset[NodeKey] = frozenset()
+        self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self.reading: frozenset[NodeKey] = frozenset()
         """The members that can only relay packets that they read."""
@@ -185,7 +185,7 @@ class Members(Mapping[NodeKey, Member]):
         made._by_address = _reindex(self._by_address, _address, changed, self._table, made._table)
         made.ranks = self.ranks.change(come, gone)
         made._rings = self._rings
-        made._rings_are_these = self._rings_are_these and made.ranks is self.ranks and same_roles
+        made._rings_are_current = self._rings_are_current and made.ranks is self.ranks and same_roles
         return made
 
     def _with_roles(self, changed: Mapping[NodeKey, Member | None], made: Members) -> Mapping[NodeKey, Member | None]:
@@ -198,43 +198,45 @@ class Members(Mapping[NodeKey, Member]):
            the roles decide which nodes watch each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        able, old, restless = self._able, self._old, self._restless
-        say_client, rekeyed, reading = set(self._say_client), set(self.rekeyed), set(self.reading)
+        possible_peers, release_1, without_calm = self._possible_peers, self._release_1, self._without_calm
+        declared_clients, rekeyed, reading = set(self._declared_clients), set(self.rekeyed), set(self.reading)
         for key, member in changed.items():
             for each, step in ((self._table.get(key), -1), (member, 1)):
                 if each is not None:
-                    able += step * (each.standing.role is Role.PEER)
-                    old += step * (each.record.protocol == 1)
-                    restless += step * (each.record.protocol < CALM_SINCE)
-            say_client.discard(key)
+                    possible_peers += step * (each.standing.role is Role.PEER)
+                    release_1 += step * (each.record.protocol == 1)
+                    without_calm += step * (each.record.protocol < CALM_SINCE)
+            declared_clients.discard(key)
             rekeyed.discard(key)
             reading.discard(key)
             if member is not None and member.standing.former is not None:
                 rekeyed.add(key)
-            if member is not None and _reads(member):
+            if member is not None and _must_decrypt(member):
                 reading.add(key)
             if member is not None and member.record.client and member.standing.role is Role.PEER:
-                say_client.add(key)
-        made._able, made._old, made._restless = able, old, restless
+                declared_clients.add(key)
+        made._possible_peers, made._release_1, made._without_calm = possible_peers, release_1, without_calm
         made.rekeyed = frozenset(rekeyed) if rekeyed != self.rekeyed else self.rekeyed
         made.reading = frozenset(reading) if reading != self.reading else self.reading
-        made._say_client = frozenset(say_client) if say_client != self._say_client else self._say_client
-        if not say_client:
+        made._declared_clients = (
+            frozenset(declared_clients) if declared_clients != self._declared_clients else self._declared_clients
+        )
+        if not declared_clients:
             return changed
-        as_clients = not old and len(say_client) < able
+        as_clients = not release_1 and len(declared_clients) < possible_peers
         found = dict(changed)
-        for key in say_client:
+        for key in declared_clients:
             member = found.get(key) or self._table[key]
-            if member.steps_back != as_clients:
-                found[key] = replace(member, steps_back=as_clients)
+            if member.acts_as_client != as_clients:
+                found[key] = replace(member, acts_as_client=as_clients)
         return found
 
     def _find_metered(self, before: Members, changed: Mapping[NodeKey, Member | None]) -> frozenset[NodeKey]:
         if not self.know_calm:
             return NOBODY
-        looked_at = changed if before.know_calm else self._table
-        found = {key for key in looked_at if (member := self._table.get(key)) is not None and _is_metered(member)}
-        kept = before.metered.difference(looked_at) if before.metered else NOBODY
+        examined = changed if before.know_calm else self._table
+        found = {key for key in examined if (member := self._table.get(key)) is not None and _is_metered(member)}
+        kept = before.metered.difference(examined) if before.metered else NOBODY
         return before.metered if found | kept == before.metered else frozenset(found | kept)
 
     def holder(self, curve: bytes) -> NodeKey | None:
@@ -265,12 +267,12 @@ class Members(Mapping[NodeKey, Member]):
     @property
     def with_release_1(self) -> bool:
         """Whether any member runs release 1, which supports less of the gossip protocol."""
-        return self._old > 0
+        return self._release_1 > 0
 
     @property
     def know_calm(self) -> bool:
         """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
-        return self._restless == 0
+        return self._without_calm == 0
 
     @property
     def addresses_differ(self) -> bool:
@@ -284,12 +286,12 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def rings(self) -> Rings:
-        if self._rings is None or not self._rings_are_these:
+        if self._rings is None or not self._rings_are_current:
             keys = self.ranks.keys
             clients = tuple(key for key in keys if self._table[key].role is not Role.PEER)
             peers = tuple(key for key in keys if self._table[key].role is Role.PEER) if clients else keys
             self._rings = Rings.of(peers, clients, self._rings)
-            self._rings_are_these = True
+            self._rings_are_current = True
         return self._rings
 
     def prepare(self) -> None:
@@ -310,7 +312,7 @@ class Members(Mapping[NodeKey, Member]):
         return key in self._table
 
 
-def _reads(member: Member) -> bool:
+def _must_decrypt(member: Member) -> bool:
     """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
     can_relay = member.record.relays or member.standing.role is not Role.PEER
     return member.record.protocol < END_TO_END_SINCE or not can_relay

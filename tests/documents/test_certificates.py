@@ -54,8 +54,8 @@ def test_a_credential_proves_the_whole_standing_of_a_node() -> None:
     assert standing.wireguard == x25519_public(CLIENT.wireguard)
     assert standing.curve == x25519_public(CLIENT.curve)
     assert (standing.invite, standing.admin) == (INVITE.document.hash, MESH.admin.hash)
-    assert (standing.countersigner, standing.above and standing.above.serial) == (GUEST.key, 1)
-    assert [at.node for at in standing.line()] == [CLIENT.key, GUEST.key, FOUNDER.key]
+    assert (standing.countersigner, standing.parent and standing.parent.serial) == (GUEST.key, 1)
+    assert [at.node for at in standing.with_ancestors()] == [CLIENT.key, GUEST.key, FOUNDER.key]
 
 
 def test_the_order_in_which_certificates_are_offered_does_not_matter() -> None:
@@ -304,7 +304,7 @@ def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
         node = MESH.joined(f"line {index % 2}", invite, above, serial=index + 2)
         papers |= dict.fromkeys(node.certificates)
     standing = established(list(papers), node.credential)
-    assert sum(1 for _ in standing.line()) == 401
+    assert sum(1 for _ in standing.with_ancestors()) == 401
     assert repr(standing)
     assert standing == established(list(papers), node.credential)
 

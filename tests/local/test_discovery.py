@@ -110,7 +110,7 @@ def test_what_many_say_is_not_all_kept() -> None:
     discovery = Discovery()
     for number in range(10 * KEPT):
         discovery.hear(number.to_bytes(4, "big"), ip_address(TRUE).packed)
-    assert len(discovery._said) == KEPT
+    assert len(discovery._reports) == KEPT
 
 
 @QUICK

@@ -1,6 +1,6 @@
 """The members that an evicted node had admitted: which of them stay, and which are removed with it."""
 
-from smeg.local.eviction_effects import admitted_below, effects_of_evicting
+from smeg.local.evicting import admitted_below, effects_of_evicting
 from tests.builders import Desk, MadeMesh
 
 MESH = MadeMesh("guests")

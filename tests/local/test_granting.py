@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import IPv6Network
 
 import pytest
@@ -16,7 +17,7 @@ from smeg.documents.keys import node_key
 from smeg.errors import LocalError
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
-from smeg.local.granting import changed
+from smeg.local.granting import changed_grant
 from smeg.local.neighbours import Neighbours
 from smeg.local.renewing import LABEL, Renewing
 from smeg.model.stored import StoredMesh
@@ -38,21 +39,21 @@ def covered(prefix: IPv6Network, allowed: Grant) -> bool:
 @QUICK
 @given(GRANTS, PREFIXES, PREFIXES)
 def test_what_is_granted_is_allowed_until_it_is_revoked(before: Grant, prefix: IPv6Network, other: IPv6Network) -> None:
-    after = changed(before, {"prefixes": [str(prefix)], "exit": True})
+    after = changed_grant(before, {"prefixes": [str(prefix)], "exit": True})
     assert covered(prefix, after)
     assert after.exit
     assert covered(other, before) <= covered(other, after)
-    assert changed(after, {"prefixes": [str(prefix)], "exit": True}) == after
+    assert changed_grant(after, {"prefixes": [str(prefix)], "exit": True}) == after
 
     asked = {"prefixes": [str(prefix)], "exit": True, "revoke": True}
     if prefix in after.prefixes and not any(prefix != wider and prefix.subnet_of(wider) for wider in after.prefixes):
-        left = changed(after, asked)
+        left = changed_grant(after, asked)
         assert not covered(prefix, left)
         assert not left.exit
         assert set(left.prefixes) <= set(before.prefixes)
     else:
         with pytest.raises(LocalError, match="only a part"):
-            changed(after, asked)
+            changed_grant(after, asked)
 
 
 def may(host: Host, node: str) -> tuple[str, list[str], bool]:
@@ -109,59 +110,63 @@ def test_what_was_granted_before_a_restart_still_stands_when_the_admin_does_not_
     def started() -> tuple[Neighbours, Renewing]:
         neighbours = Neighbours(admin.key, "home")
         authority = Authority(stored, VERIFIER, lambda count: secret("entropy").reveal()[:count], lambda: WALL)
-        admins = Admins(mesh.id, admin.key, neighbours, authority, VERIFIER, lambda: WALL)
-        return neighbours, Renewing(mesh.id, admin.key, neighbours, authority, admins, VERIFIER, lambda: WALL)
+        return neighbours, Renewing(neighbours, authority, Admins(neighbours, authority))
 
-    request = m.Request(1, "grant", {"node": "peer", "exit": True})
+    def offered(renewing: Renewing, now: float) -> bytes | None:
+        return renewing.annex_body() if renewing.check(Schedule(now)) else None
+
+    member = desk.members[peer.key]
+    first, as_exit = member.standing.grant, replace(member.standing.grant, exit=True)
+    assert first != as_exit
     members = m.MembersChanged(mesh.id, 1, desk.members)
     neighbours, renewing = started()
-    neighbours.see(members)
+    neighbours.update(members)
     renewing.members_changed(0.0)
-    assert not renewing.grant(request).get("already")
-    said = renewing.look(Schedule(0.0))
+    renewing.offer(member, as_exit)
+    said = offered(renewing, 0.0)
     assert said
 
     neighbours, renewing = started()
     renewing.resume([read_annex(admin.annex(LABEL, body=said))])
-    assert renewing.look(Schedule(0.0)) is None
-    neighbours.see(members)
+    assert offered(renewing, 0.0) is None
+    neighbours.update(members)
     renewing.members_changed(1.0)
-    assert renewing.look(Schedule(2.0)) == said
-    assert renewing.grant(request).get("already")
+    assert offered(renewing, 2.0) == said
+    assert renewing.newest_grant(member) == as_exit
     # The peer may have taken the first certificate already. So it needs the second one, although that only restores its
     # first rights.
-    renewing.grant(m.Request(2, "grant", {"node": "peer", "exit": True, "revoke": True}))
-    newer = renewing.look(Schedule(3.0))
+    renewing.offer(member, first)
+    newer = offered(renewing, 3.0)
     assert newer
-    assert renewing.look(Schedule(1000.0)) == newer
+    assert offered(renewing, 1000.0) == newer
 
     # After a crash, both annexes may be on disk, in any order.
     both = [read_annex(admin.annex(LABEL, counter, body)) for counter, body in ((1, said), (2, newer))]
     for annexes in (both, both[::-1]):
         neighbours, renewing = started()
         renewing.resume(annexes)
-        neighbours.see(members)
+        neighbours.update(members)
         renewing.members_changed(0.0)
-        assert renewing.look(Schedule(1.0)) == newer
+        assert offered(renewing, 1.0) == newer
 
 
 def test_an_eviction_spares_those_whom_a_changed_member_had_let_in() -> None:
     world = World(5, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     # The changed member has the highest key, so it is looked at last.
-    first, gone, guest, changed = sorted(world.hosts, key=lambda host: host.key)
+    first, gone, guest, changed_grant = sorted(world.hosts, key=lambda host: host.key)
     first.ask("new-mesh", name="demo")
     token = first.ask("invite", mesh="demo", uses=2)["token"]
-    for host in (changed, gone):
+    for host in (changed_grant, gone):
         host.ask("join-mesh", token=token)
-    first.ask("admin-add", mesh="demo", node=changed.name)
-    assert world.run(30.0, lambda: len(changed.ask("admin-list", mesh="demo")["admins"]) == 2)
-    guest.ask("join-mesh", token=changed.ask("invite", mesh="demo")["token"])
+    first.ask("admin-add", mesh="demo", node=changed_grant.name)
+    assert world.run(30.0, lambda: len(changed_grant.ask("admin-list", mesh="demo")["admins"]) == 2)
+    guest.ask("join-mesh", token=changed_grant.ask("invite", mesh="demo")["token"])
     assert world.run(30.0, lambda: guest.name in first.members("demo"))
-    first.ask("grant", mesh="demo", node=changed.name, exit=True)
+    first.ask("grant", mesh="demo", node=changed_grant.name, exit=True)
     world.run(10.0)
     # The evicted member had used the same token as the changed one, whose first certificate admitted the guest.
     first.ask("evict", mesh="demo", node=gone.name)
     world.run(10.0)
-    left = {first.name, guest.name, changed.name}
-    assert all(set(host.members("demo")) == left for host in (first, guest, changed))
+    left = {first.name, guest.name, changed_grant.name}
+    assert all(set(host.members("demo")) == left for host in (first, guest, changed_grant))

@@ -9,7 +9,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import read_record
 from smeg.documents.tokens import Contact
-from smeg.local.introduction import AGAIN, Introduction
+from smeg.local.contacts import AGAIN, Introduction
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -36,7 +36,7 @@ def stored(contacts: tuple[Contact, ...]) -> StoredMesh:
 
 def next_at(introduction: Introduction) -> float | None:
     schedule = Schedule(0.0)
-    assert introduction.tick(stored(CONTACTS), RECORD, schedule) == []
+    assert introduction.poll(stored(CONTACTS), RECORD, schedule) == []
     return schedule.deadline
 
 
@@ -46,7 +46,7 @@ def asked(introduction: Introduction, contacts: tuple[Contact, ...], attempts: i
     for _ in range(attempts):
         at = next_at(introduction)
         assert at is not None
-        out = introduction.tick(mesh, RECORD, Schedule(at))
+        out = introduction.poll(mesh, RECORD, Schedule(at))
         found.append([message.to for message in out if isinstance(message, m.SendGuest)])
         assert [message.curve for message in out if isinstance(message, m.Dial)] == found[-1]
         assert next_at(introduction) == at + AGAIN
@@ -56,7 +56,7 @@ def asked(introduction: Introduction, contacts: tuple[Contact, ...], attempts: i
 @given(st.binary(min_size=32, max_size=32), st.integers(0, 8))
 def test_one_is_asked_then_two_then_four_and_none_twice_before_all_were(own: bytes, count: int) -> None:
     introduction = Introduction(NodeKey(own))
-    introduction.begin(10.0, welcomed=False)
+    introduction.begin(10.0, just_joined=False)
     rounds = asked(introduction, CONTACTS[:count], 6)
     assert [len(each) for each in rounds] == [min(2**attempt, count) for attempt in range(6)]
     said = [curve for each in rounds for curve in each][:count]
@@ -64,19 +64,19 @@ def test_one_is_asked_then_two_then_four_and_none_twice_before_all_were(own: byt
 
 
 def test_who_was_just_let_in_asks_first_who_did_it_and_others_spread() -> None:
-    def first(own: bytes, welcomed: bool) -> bytes:
+    def first(own: bytes, just_joined: bool) -> bytes:
         introduction = Introduction(NodeKey(own))
-        introduction.begin(10.0, welcomed)
+        introduction.begin(10.0, just_joined)
         return asked(introduction, CONTACTS, 1)[0][0]
 
     keys = [bytes([number]) * 32 for number in range(64)]
-    assert {first(key, welcomed=True) for key in keys} == {CONTACTS[0].curve}
-    assert {first(key, welcomed=False) for key in keys} == {contact.curve for contact in CONTACTS}
+    assert {first(key, just_joined=True) for key in keys} == {CONTACTS[0].curve}
+    assert {first(key, just_joined=False) for key in keys} == {contact.curve for contact in CONTACTS}
 
 
-def begun(welcomed: bool) -> Introduction:
+def begun(just_joined: bool) -> Introduction:
     introduction = Introduction(OWN.key)
-    introduction.begin(10.0, welcomed)
+    introduction.begin(10.0, just_joined)
     return introduction
 
 
@@ -85,23 +85,23 @@ def over(introduction: Introduction) -> bool:
 
 
 def test_who_knows_half_of_its_contacts_asks_nobody_more() -> None:
-    introduction = begun(welcomed=False)
-    introduction.hear(known(3), CONTACTS)
+    introduction = begun(just_joined=False)
+    introduction.members_changed(known(3), CONTACTS)
     assert not over(introduction)
-    introduction.hear(known(4), CONTACTS)
+    introduction.members_changed(known(4), CONTACTS)
     assert over(introduction)
 
 
 def test_who_was_let_in_asks_nobody_more_as_soon_as_anybody_is_known() -> None:
-    introduction = begun(welcomed=True)
-    introduction.hear(known(1), CONTACTS)
+    introduction = begun(just_joined=True)
+    introduction.members_changed(known(1), CONTACTS)
     assert over(introduction)
 
 
 def test_who_knows_few_of_its_contacts_asks_each_of_them_at_most_once_more() -> None:
-    introduction = begun(welcomed=False)
+    introduction = begun(just_joined=False)
     for _ in range(4):
-        introduction.hear(known(1), CONTACTS)
+        introduction.members_changed(known(1), CONTACTS)
         asked(introduction, CONTACTS, 1)
-    introduction.hear(known(1), CONTACTS)
+    introduction.members_changed(known(1), CONTACTS)
     assert over(introduction)

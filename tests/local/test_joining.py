@@ -44,7 +44,7 @@ def admitted_by(evicted: int, wall: int, unheard: int, says_why: bool = True) ->
     answers = [pack(Word.ADMITTED, [evict])] * says_why + [pack(Word.REFUSED, [b"evicted", b"it was evicted", b""])]
     asked: list[int] = []
     for quarter in count():
-        if joining.tick(Schedule(quarter / 4)):
+        if joining.poll(Schedule(quarter / 4)):
             certificate = verifier.read(joining.certificate.raw)
             assert isinstance(certificate, NodeCertificate)
             asked.append(certificate.serial)
@@ -103,15 +103,15 @@ def problem_of(joining: Joining) -> Problem:
 @given(st.floats(0.0, 4.0), st.floats(0.0, 4.0))
 def test_on_a_slow_line_a_contact_has_time_for_the_handshake_and_the_answer(seconds: float, accepted_at: float) -> None:
     asked, slow = joining(), RoundTrip(seconds, seconds / 2)
-    asked.tick(Schedule(0.0))
+    asked.poll(Schedule(0.0))
     asked.link_changed(m.LinkAccepted(MESH.id, CURVE, slow), accepted_at)
     questions = [
-        tenth / 10 for tenth in range(round(10 * (accepted_at + 6 * seconds))) if asked.tick(Schedule(tenth / 10))
+        tenth / 10 for tenth in range(round(10 * (accepted_at + 6 * seconds))) if asked.poll(Schedule(tenth / 10))
     ]
     assert asked.stage is Stage.ASKING
     assert len(questions) < 10, "a question that waits for a connection is not asked again and again"
     for second in range(round(LONGEST) + 1):
-        asked.tick(Schedule(float(second)))
+        asked.poll(Schedule(float(second)))
     assert problem_of(asked).code == "no-answer"
 
 

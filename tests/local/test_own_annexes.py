@@ -55,7 +55,7 @@ class Author:
         again."""
         self.disk, self.records = [], []
         self.start()
-        self.record.lost(random)
+        self.record.resume_without_record(random)
         self.own = OwnAnnexes(MESH.id, NODE.identity, self.record)
         self.write_record()
         self.record.see(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))

@@ -69,17 +69,17 @@ def test_a_peer_names_nobody() -> None:
     assert own.schedule.deadline is None
 
 
-def test_a_client_names_its_carrier_and_says_at_once_when_that_has_changed() -> None:
+def test_a_client_names_its_carrier_and_says_at_once_when_that_has_news() -> None:
     own = Own(CLIENT)
     assert own.says(0.0) == own.best[:1]
     assert own.writer.has_news()
-    assert not own.writer.has_moved(), "nobody has been told of another"
+    assert not own.writer.has_changed_relay(), "nobody has been told of another"
     own.publish()
     own.dies(own.best[0])
     assert own.says(1.0) == own.best[1:]
-    assert own.writer.has_moved()
+    assert own.writer.has_changed_relay()
     own.publish()
-    assert not own.writer.has_moved()
+    assert not own.writer.has_changed_relay()
     own.dies()
     assert own.says(2.0) == own.best[1:]
     assert own.schedule.deadline == 2.0 + RETURN_AFTER
@@ -123,7 +123,7 @@ def test_peers_through_which_routes_lead_are_named_after_the_carrier_and_need_no
     others = sorted({peer.key for peer in PEERS} - {own.best[0]})
     assert own.says(1.0) == (own.best[0], *others)
     assert own.writer.has_news()
-    assert not own.writer.has_moved()
+    assert not own.writer.has_changed_relay()
 
 
 def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_routes_and_tunnels() -> None:

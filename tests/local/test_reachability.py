@@ -15,8 +15,15 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.local.dial_backs import AT_ONCE, DialBacks
-from smeg.local.dialability import CALM, LONGEST_HOLD, Dialability, missing, outcome
-from smeg.local.reachability import FORLORN, Reachability
+from smeg.local.reachability import (
+    LONGEST_HOLD,
+    LONGEST_INTERVAL,
+    STAND_IN_AFTER,
+    Dialability,
+    Reachability,
+    missing_protocols,
+    outcome,
+)
 from smeg.local.settings import MeshSettings, Wish
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
@@ -35,7 +42,7 @@ ANSWERS = st.builds(m.Reached, st.booleans(), st.booleans(), st.booleans())
 def test_neighbours_count_only_where_nobody_from_outside_was_asked(answers: list[m.Reached]) -> None:
     outside = [answer for answer in answers if answer.outside]
     assert outcome(answers) == outcome(outside or answers)
-    if all(map(missing, outside)) and outside:
+    if all(map(missing_protocols, outside)) and outside:
         assert outcome(answers)
     if not answers:
         assert outcome(answers) is None
@@ -54,7 +61,7 @@ def test_whatever_others_say_the_role_changes_seldom_and_comes_to_what_they_agre
         assert 0 < wait <= LONGEST_HOLD
         now += wait
     assert all(len([at for at in changes if start <= at < start + HOUR]) <= 8 for start in changes)
-    until = now + LONGEST_HOLD + 3 * CALM
+    until = now + LONGEST_HOLD + 3 * LONGEST_INTERVAL
     while now < until:
         now += dialability.judge(truth, now)
     assert dialability.reason == truth or (truth and dialability.reason)
@@ -84,19 +91,19 @@ class Wire:
         """The member that dials back."""
 
     def know(self, message: m.MembersChanged) -> None:
-        self.asker.see(message, self.now)
+        self.asker.update(message, self.now)
         for other in self.others.values():
-            other.see(message)
+            other.update(message)
 
     def lose(self, *dead: bytes) -> None:
-        self.asker.see(m.LivenessChanged(MESH.id, 1, 0, None, frozenset(dead)), self.now)
+        self.asker.update(m.LivenessChanged(MESH.id, 1, 0, None, frozenset(dead)), self.now)
 
     def run(self, seconds: float) -> None:
         until = self.now + seconds
         at: float | None = self.now
         while at is not None and at <= until:
             self.now = max(self.now, at)
-            out, at = act_until_settled(self.asker.tick, self.now)
+            out, at = act_until_settled(self.asker.poll, self.now)
             self.pass_on(out)
             # The answers have come at once.
             at = self.now if out else at
@@ -111,13 +118,13 @@ class Wire:
             if not isinstance(message, m.SendMember):
                 continue
             asked = m.Received(MESH.id, message.channel, NODES[0].key, b"", message.payload, "192.0.2.1")
-            for attempt in self.others[message.to].asked(asked, self.now):
+            for attempt in self.others[message.to].start_test(asked, self.now):
                 assert isinstance(attempt, m.DialBack)
                 assert x25519_public(attempt.secret) in self.expected
                 self.dialled += 1
                 self.asked = message.to
                 found = m.DialledBack(MESH.id, NODES[0].key, attempt.number, self.dial(attempt), bool(attempt.pinged))
-                for answer in self.others[message.to].tried(found):
+                for answer in self.others[message.to].report_result(found):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
                     self.asker.answered(back, self.now)
@@ -130,9 +137,9 @@ def test_who_cannot_be_dialled_finds_out_in_seconds_and_is_seldom_asked_about_af
     assert wire.asker.reason == "udp"
     assert wire.expected == ()
     wire.run(24 * HOUR)
-    assert wire.dialled < 24 * HOUR / CALM * 3 + 30
+    assert wire.dialled < 24 * HOUR / LONGEST_INTERVAL * 3 + 30
     wire.dial = lambda _: m.Reached(True, True, True)
-    wire.run(2 * CALM)
+    wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.reason == ""
 
 
@@ -149,7 +156,7 @@ def test_who_has_lost_all_peers_stands_in_for_them_until_one_is_back() -> None:
     wire.run(10)
     assert wire.asker.reason == "tcp+udp"
     wire.lose(NODES[1].key)
-    wire.run(FORLORN - 1)
+    wire.run(STAND_IN_AFTER - 1)
     assert wire.asker.reason == "tcp+udp"
     wire.run(2)
     assert wire.asker.reason == ""
@@ -162,7 +169,7 @@ def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
     outside = NODES[1].key
     wire = Wire(lambda attempt: m.Reached(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES))
-    wire.run(2 * CALM)
+    wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.reason == "tcp+udp"
     wire.lose(outside)
     wire.run(HOUR)
@@ -191,15 +198,15 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
     # Two of three members are in the router's own network, and reach the node at an address of that network.
     neighbour = m.Reached(True, True, True, "192.168.1.9")
     wire.dial = lambda _: neighbour if wire.dialled % 3 else m.Reached(True, True, True, outer)
-    wire.run(2 * CALM)
+    wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.address == outer
     # The provider changes the router's address from time to time.
     wire.dial = lambda _: m.Reached(True, True, True, moved)
-    wire.run(2 * CALM)
+    wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.address == moved
     # The members that are asked cannot tell. The node may still be where its record says.
     wire.dial = lambda _: None
-    wire.run(2 * CALM)
+    wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.address == ""
 
 
@@ -226,18 +233,18 @@ def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_
 
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
     backs = DialBacks(MESH.id)
-    backs.see(members(*NODES))
+    backs.update(members(*NODES))
     wire = Wire(lambda _: m.Reached(True, True, True))
     wire.know(members(*NODES))
-    (_, question, *_) = [*wire.asker.tick(Schedule(1.0))]
+    (_, question, *_) = [*wire.asker.poll(Schedule(1.0))]
     assert isinstance(question, m.SendMember)
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
-    attempts = [attempt for _ in range(20) for attempt in backs.asked(asked, 1.0)]
+    attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, 1.0)]
     assert len(attempts) == AT_ONCE
     desk = Desk(MESH.id)
     desk.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
-    backs.see(m.MembersChanged(MESH.id, 2, Members.of(desk.members)))
-    (attempt,) = backs.asked(asked, 1000.0)
+    backs.update(m.MembersChanged(MESH.id, 2, Members.of(desk.members)))
+    (attempt,) = backs.start_test(asked, 1000.0)
     assert isinstance(attempt, m.DialBack)
     assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"
 
@@ -248,11 +255,11 @@ def test_who_gave_up_before_a_slow_handshake_can_be_over_has_found_out_nothing(w
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
     asker.active = True
-    asker.see(m.LinesMeasured(MESH.id, 1, {}, {}, slow), 0.0)
-    asker.see(members(*NODES), 0.0)
+    asker.update(m.LinesMeasured(MESH.id, 1, {}, {}, slow), 0.0)
+    asker.update(members(*NODES), 0.0)
     now = 0.0
     for _ in range(8):
-        asked, at = act_until_settled(asker.tick, now)
+        asked, at = act_until_settled(asker.poll, now)
         assert at is not None
         for message in asked:
             if isinstance(message, m.SendMember):

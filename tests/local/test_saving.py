@@ -25,31 +25,28 @@ MESH = MadeMesh("kept")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
 STORED = StoredMesh(MESH.id, "kept", node_key(MESH.root), "smeg-kept", 51820, OWN.wireguard, ())
 PHONE = StaticClient("phone", OTHER.wireguard_key, 2**40)
+FULL = Problem("store-failed", "the disk is full")
 
 
 def test_a_change_that_cannot_be_written_is_undone_and_others_stay() -> None:
     saving = Saving(STORED)
-    saving.keep_mesh(Purpose.CARD, replace(saving.stored, card=Card(alias="desk")), 0.0)
-    saving.keep_mesh(Purpose.STATICS, replace(saving.stored, statics=(PHONE,)), 0.0)
-    card, statics = saving.get(1), saving.get(2)
-    assert card is not None
-    assert statics is not None
-    saving.undo(card)
+    saving.save_files(Purpose.CARD, replace(saving.stored, card=Card(alias="desk")), 0.0, reply=m.Reply(7, {}))
+    saving.save_files(Purpose.STATIC_CLIENTS, replace(saving.stored, statics=(PHONE,)), 0.0)
+    assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
     assert saving.stored == replace(STORED, statics=(PHONE,))
-    saving.undo(statics)
+    saving.failed(2, FULL, 0.0)
     assert saving.stored == STORED
 
 
-def test_what_the_store_does_not_answer_is_sent_again_until_it_does() -> None:
+def test_an_unanswered_save_is_repeated_and_its_documents_are_published_once() -> None:
     saving = Saving(STORED)
-    asked = saving.keep_own(Purpose.RECORD, (b"record",), 0.0)
-    assert saving.publishes()
-    assert saving.again(Schedule(SAVE_AGAIN - 0.1)) == []
-    assert saving.again(Schedule(SAVE_AGAIN)) == asked
-    save = saving.get(1)
-    assert save is not None
-    saving.settle(save)
-    assert not saving.publishes()
+    asked = saving.save_documents(Purpose.RECORD, (b"record",), 0.0)
+    assert saving.has_documents_to_publish()
+    assert saving.retry(Schedule(SAVE_AGAIN - 0.1)) == []
+    assert saving.retry(Schedule(SAVE_AGAIN)) == asked
+    assert saving.saved(1, SAVE_AGAIN) == [m.Publish(MESH.id, (b"record",))]
+    assert saving.saved(1, SAVE_AGAIN) == []
+    assert not saving.has_documents_to_publish()
 
 
 def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_differ() -> None:
@@ -57,7 +54,7 @@ def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_d
     for node in (OWN, OTHER):
         desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw])
     neighbours, saving = Neighbours(OWN.key), Saving(STORED)
-    neighbours.see(m.MembersChanged(MESH.id, 1, desk.members))
+    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
     contacts = StoredContacts(neighbours, saving)
     contacts.members_changed(0.0)
     assert contacts.refresh(Schedule(CONTACTS_AFTER - 0.1), active=True) == []
@@ -80,35 +77,31 @@ def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() ->
     curve = desk.members[OTHER.key].standing.curve
     neighbours, saving = Neighbours(OWN.key), Saving(STORED)
     contacts = StoredContacts(neighbours, saving)
-    told, saved = contacts.note(Contact(curve, (inner,), typed), 0.0)
+    told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
     assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})
     assert isinstance(saved, m.SaveMesh)
-    neighbours.see(m.MembersChanged(MESH.id, 1, desk.members))
+    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
     contacts.members_changed(0.0)
     assert contacts.refresh(Schedule(CONTACTS_AFTER), active=True) == [], "nothing has changed"
     assert saving.stored.contacts == (Contact(curve, (inner,), typed),)
     # An inner address that the member publishes need not be stored, and may belong to another host tomorrow.
-    contacts.note(Contact(curve, (inner,), replace(inner, port=51820)), 10.0)
+    contacts.add(Contact(curve, (inner,), replace(inner, port=51820)), 10.0)
     contacts.members_changed(10.0)
     told, saved = contacts.refresh(Schedule(CONTACTS_EVERY + CONTACTS_AFTER), active=True)
     assert told == m.MembersFoundAt(MESH.id, 3, {})
 
 
-def test_who_waits_behind_what_a_full_disk_refused_has_that_written_at_once() -> None:
-    saving, full = Saving(STORED), Problem("store-failed", "the disk is full")
-    asked = saving.keep_own(Purpose.ANNEXES, (b"annex",), 0.0, 7, {})
-    saving.keep_mesh(Purpose.CARD, replace(saving.stored, card=Card(alias="desk")), 0.0)
-    annex, card = saving.get(1), saving.get(2)
-    assert annex is not None
-    assert card is not None
-    assert saving.postpone(annex, full) == 7
-    saving.settle(card)
+def test_a_request_that_waits_behind_a_failed_save_has_it_repeated_at_once() -> None:
+    saving = Saving(STORED)
+    saving.reply_after_annexes(m.Reply(7, {}), 0.0)
+    asked = saving.save_annexes((b"annex",), 0.0)
+    saving.save_files(Purpose.CARD, replace(saving.stored, card=Card(alias="desk")), 0.0)
+    (refusal,) = saving.failed(1, FULL, 0.0)
+    assert (refusal.ticket, refusal.problem.code) == (7, FULL.code)
+    saving.saved(2, 0.0)
     with pytest.raises(LocalError, match="full"):
         saving.check_written()
-    saving.hurry(1.0)
-    assert saving.again(Schedule(1.0)) == asked
-    written = saving.get(1)
-    assert written is not None
-    assert written.request is None, "it was told already"
-    saving.settle(written)
+    saving.reply_after_annexes(m.Reply(8, {}), 1.0)
+    assert saving.retry(Schedule(1.0)) == asked
+    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",))], "the first request has its answer already"
     saving.check_written()

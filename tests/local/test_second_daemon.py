@@ -6,6 +6,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.record import OwnRecordWriter
@@ -21,33 +22,32 @@ STANDING = DESK.members[NODE.key].standing
 
 
 def codes(second: SecondDaemon, now: float) -> list[str]:
-    problem, over = second.news(Schedule(now))
-    return [*([problem.code] if problem is not None else []), *(["over"] if over else [])]
+    return [each.problem.code if isinstance(each, m.Alarm) else "over" for each in second.alarms(Schedule(now))]
 
 
 def test_a_contradiction_is_told_when_the_daemon_has_run_for_a_while() -> None:
-    second = SecondDaemon("demo")
+    second = SecondDaemon(MESH.id, "demo")
     second.begin(0.0)
     for at in (1.0, 2.0, SETTLED - 1.0):
-        second.contradicted(at)
+        second.note_conflict(at)
         assert codes(second, at) == [], "whose state was restored finds its own words"
     assert codes(second, SETTLED + 1.0) == [], "time alone makes it no worse"
-    second.contradicted(SETTLED + 2.0)
+    second.note_conflict(SETTLED + 2.0)
     assert codes(second, SETTLED + 2.0) == [CODE]
     assert codes(second, SETTLED + 3.0) == [], "once"
 
 
 def test_it_is_over_when_nothing_more_happens_and_may_come_again() -> None:
-    second = SecondDaemon("demo")
+    second = SecondDaemon(MESH.id, "demo")
     second.begin(0.0)
-    second.contradicted(SETTLED)
+    second.note_conflict(SETTLED)
     assert codes(second, SETTLED) == [CODE]
     schedule, at = Schedule(SETTLED), SETTLED + CALM
-    second.news(schedule)
+    second.alarms(schedule)
     assert schedule.deadline == at
     assert codes(second, at - 1.0) == []
     assert codes(second, at) == ["over"]
-    second.contradicted(at + 1.0)
+    second.note_conflict(at + 1.0)
     assert codes(second, at + 1.0) == [CODE]
 
 
@@ -55,7 +55,7 @@ def test_it_is_over_when_nothing_more_happens_and_may_come_again() -> None:
 @given(st.floats(0.01, 1.0), st.floats(600.0, 7200.0))
 def test_two_that_contradict_each_other_say_little_in_any_time(late: float, lasts: float) -> None:
     """Each daemon answers as soon as it may, `late` seconds after the other one has published something."""
-    both = SecondDaemon("demo"), SecondDaemon("demo")
+    both = SecondDaemon(MESH.id, "demo"), SecondDaemon(MESH.id, "demo")
     for one in both:
         one.begin(0.0)
     said, now, turn = 0, 0.0, 0
@@ -63,7 +63,7 @@ def test_two_that_contradict_each_other_say_little_in_any_time(late: float, last
         said += 1
         other = both[1 - turn]
         now += late
-        other.contradicted(now)
+        other.note_conflict(now)
         now = max(now, other.quiet_until)
         turn = 1 - turn
     assert said <= 14 + lasts / LONGEST

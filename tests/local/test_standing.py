@@ -33,7 +33,7 @@ def test_each_warning_is_given_once_and_taken_back() -> None:
     assert standing.warn(WALL + DAY, False, (), WALL + 60) == []
     assert standing.warn(WALL + 300 * DAY, False, (), WALL) == [m.AlarmOver("id", "membership-ending")]
     standing.warn(WALL + DAY, True, (), WALL)
-    standing.see("expired")
+    standing.set_verdict("expired")
     ended, problem = standing.alarms()
     assert ended == m.AlarmOver("id", "membership-ending")
     assert isinstance(problem, m.Alarm)

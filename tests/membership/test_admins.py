@@ -13,7 +13,7 @@ from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_ADMITTED
 from smeg.documents.removes import seal_evict
-from smeg.documents.rulings import by_root, seal_end, seal_ruling
+from smeg.documents.rulings import root_certificate, seal_admin_change, seal_admin_removal
 from smeg.documents.signing import encode
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
@@ -21,7 +21,7 @@ from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh, remove_of
 
 MESH = MadeMesh("admins")
 FOUNDER, VICTIM = MESH.founder(), MESH.founder("victim")
-ROOT = by_root(MESH.root)
+ROOT = root_certificate(MESH.root)
 
 
 FIRST, SECOND, THIRD = MESH, MESH.deputy("second", 2), MESH.deputy("third", 3)
@@ -41,11 +41,11 @@ def ends(by: MadeMesh | None, about: MadeMesh, *stands: bytes) -> list[bytes]:
     what stays valid although the removed admin signed it."""
     signer, seed = (ROOT, MESH.root) if by is None else (by.admin, by.admin_seed)
     kept = [each[:8] for each in stands]
-    return [signer.raw, seal_ruling(MESH.id, certificate(about), signer, seed, WALL, kept).raw]
+    return [signer.raw, seal_admin_change(MESH.id, certificate(about), signer, seed, WALL, kept).raw]
 
 
 def appoints(about: MadeMesh) -> list[bytes]:
-    return [ROOT.raw, seal_ruling(MESH.id, certificate(about), ROOT, MESH.root, appoints=True).raw]
+    return [ROOT.raw, seal_admin_change(MESH.id, certificate(about), ROOT, MESH.root, appoints=True).raw]
 
 
 def admins(desk: Desk) -> list[bytes]:
@@ -139,9 +139,9 @@ def test_an_evict_counts_again_when_its_admin_does() -> None:
     for evict in (remove_of(document) for document in EVICTS[:2]):
         made.remove(evict)
     first = made.evicts[VICTIM.key]
-    assert made.judge_evicts(lambda evict: evict is not first) == [VICTIM.key]
+    assert made.reselect_evicts(lambda evict: evict is not first) == [VICTIM.key]
     assert made.evicts[VICTIM.key] is not first
-    assert made.judge_evicts(lambda evict: True) == [VICTIM.key]
+    assert made.reselect_evicts(lambda evict: True) == [VICTIM.key]
     assert made.evicts[VICTIM.key] is first
 
 
@@ -176,16 +176,16 @@ def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
 
 
 def test_no_admin_can_replace_or_forge_what_another_says_about_admins() -> None:
-    _, ruling = ends(FIRST, SECOND)
+    _, change = ends(FIRST, SECOND)
     desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, ruling])
-    known = desk.replica.rulings
-    assert [remove.raw for remove in known.values()] == [ruling]
-    forged = seal_ruling(MESH.id, certificate(SECOND), FIRST.admin, THIRD.admin_seed, WALL + 1)
+    desk.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
+    known = desk.replica.admin_changes
+    assert [remove.raw for remove in known.values()] == [change]
+    forged = seal_admin_change(MESH.id, certificate(SECOND), FIRST.admin, THIRD.admin_seed, WALL + 1)
     (place,) = known
     stand_in = seal_evict(MESH.id, place, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
     desk.take([forged.raw, stand_in.raw])
-    assert desk.replica.rulings is known
+    assert desk.replica.admin_changes is known
     assert desk.replica.evicts == known
     assert admins(desk) == keys(FIRST, THIRD)
 
@@ -229,7 +229,9 @@ def test_replicas_agree_on_admins_and_members_whatever_the_order(order: list[int
 def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int]) -> None:
     stays = SECOND.joined("one of thousands", earlier := SECOND.invite("among thousands"), FOUNDER)
     others = [at.to_bytes(8, "big") for at in range(2 * MAX_ADMITTED + 1)]
-    documents = seal_end(MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others])
+    documents = seal_admin_removal(
+        MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others]
+    )
     assert len(documents) == 3
     desk = Desk(MESH.id)
     desk.take([*FOUNDER.documents(), *stays.documents(), *GUESTS[1].documents()])

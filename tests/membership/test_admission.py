@@ -10,7 +10,7 @@ import pytest
 
 from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
 from smeg.documents.keys import Secret, possession, x25519_public
-from smeg.documents.rulings import by_root, seal_ruling
+from smeg.documents.rulings import root_certificate, seal_admin_change
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, Ended
@@ -286,10 +286,10 @@ def test_a_proof_of_other_keys_is_refused_although_the_guest_holds_its_own() -> 
 
 
 def test_a_token_of_a_removed_admin_lets_nobody_in() -> None:
-    made, root = desk(), by_root(MESH.root)
+    made, root = desk(), root_certificate(MESH.root)
     about = VERIFIER.read(MESH.admin.raw)
     assert isinstance(about, AdminCertificate)
     stays = [FOUNDER.credential[:8], *(node.invite.document.hash[:8] for node in (PEER, CLIENT) if node.invite)]
-    made.take([root.raw, seal_ruling(MESH.id, about, root, MESH.root, WALL, stays).raw])
+    made.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, stays).raw])
     assert set(made.members) == {FOUNDER.key, PEER.key, CLIENT.key}
     assert code(made.admission(FOUNDER), *Guest().request()) == "token-revoked"

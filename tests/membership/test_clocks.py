@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.membership.clocks import APART, CODE, Clocks, said
+from smeg.membership.clocks import APART, CODE, Clocks, time_payload
 from smeg.wire import unpack
 from tests.builders import QUICK, WALL
 
@@ -17,8 +17,8 @@ from tests.builders import QUICK, WALL
 def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> None:
     clocks, problem = Clocks(), False
     for node, each in enumerate(ahead):
-        _, items = unpack(said(WALL - each))
-        if clocks.hear(NodeKey(bytes([node]) * 32), items, WALL, float(node)):
+        _, items = unpack(time_payload(WALL - each))
+        if clocks.compare(NodeKey(bytes([node]) * 32), items, WALL, float(node)):
             problem = not problem
     far = max(sum(each > APART for each in ahead), sum(each < -APART for each in ahead))
     assert problem == (clocks.problem is not None) == (far > len(ahead) / 2)

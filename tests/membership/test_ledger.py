@@ -44,7 +44,7 @@ def same(one: Desk, other: Desk) -> None:
     for label, uses in (("one", 1), ("three", 3), ("late", 9)):
         invite = universe().mesh.invite(label, uses).document.hash
         assert one.chain.users(invite) == other.chain.users(invite)
-        assert one.roster.void(invite) == other.roster.void(invite)
+        assert one.roster.removals.is_invite_void(invite) == other.roster.removals.is_invite_void(invite)
     assert one.ledger.repair.opening() == other.ledger.repair.opening()
     assert one.ledger.repair.documents(one.replica) == other.ledger.repair.documents(other.replica)
 
@@ -146,7 +146,7 @@ def test_how_much_an_author_sent_is_remembered_for_some_and_not_for_long() -> No
     made = Desk(MESH.id)
     for author in authors:
         made.intake.take(author.documents(), 0.0)
-    paces = made.intake._paces
+    paces = made.intake._record_rates
     assert len(paces) == 0, "what is new is not too fast"
     made.intake.take([author.record(2).raw for author in authors], 0.0)
     assert len(paces) == 40 <= MAX_PACES

@@ -17,7 +17,7 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
 from smeg.membership import core as membership
-from smeg.membership.core import CALM, Membership, presentation
+from smeg.membership.core import ALARM_LASTS, Membership, presentation
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
@@ -416,6 +416,6 @@ def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_com
     for counter, now in ((5, 1.0), (6, 500.0)):
         told = [*say("one", counter, now), *say("two", counter, now)]
         assert [message.problem.code for message in told if isinstance(message, m.Alarm)] == ["double-counter"]
-    assert ends(1.0 + CALM) == [], "there was another"
-    assert ends(500.0 + CALM) == ["double-counter"]
-    assert ends(501.0 + CALM) == []
+    assert ends(1.0 + ALARM_LASTS) == [], "there was another"
+    assert ends(500.0 + ALARM_LASTS) == ["double-counter"]
+    assert ends(501.0 + ALARM_LASTS) == []

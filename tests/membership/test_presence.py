@@ -8,7 +8,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.attendance import BEGINNING, MOST_NAMED, Attendance, read_attendance
+from smeg.documents.attendance import KEY_PREFIX_BYTES, MAX_NAMED, Attendance, read_attendance
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
@@ -26,7 +26,7 @@ ALL = {node.key for node in MEMBERS}
 
 def saying(node: Node, day: int, seen: dict[NodeKey, int]) -> list[bytes]:
     """The documents of a node that was always there. Its record says which members it has seen, and on which day."""
-    attendance = Attendance(day, TODAY - 900, {key[:BEGINNING]: at for key, at in seen.items()})
+    attendance = Attendance(day, TODAY - 900, {key[:KEY_PREFIX_BYTES]: at for key, at in seen.items()})
     return [*node.certificates, node.record(1, OwnRecord(node.label, attendance=attendance.packed())).raw]
 
 
@@ -88,7 +88,7 @@ def test_a_guest_ends_with_its_certificate() -> None:
 @given(st.binary(max_size=4 + 13 * 10))
 def test_what_makes_no_sense_is_no_attendance(packed: bytes) -> None:
     found = read_attendance(packed)
-    fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MOST_NAMED
+    fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_NAMED
     assert (found is not None) == fits
 
 

@@ -15,7 +15,7 @@ from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Eviction, Leave, Remove
-from smeg.documents.rulings import by_root, seal_ruling
+from smeg.documents.rulings import root_certificate, seal_admin_change
 from smeg.membership.roster import Roster, Verdict
 from tests.builders import DAY, QUICK, VERIFIER, WALL, Desk, MadeMesh, Node, grant, universe
 
@@ -316,7 +316,7 @@ def test_a_later_evict_of_the_same_node_takes_nothing_back_whatever_the_order() 
         anew = Desk(MESH.id)
         anew.take(desk.everything())
         assert anew.members == desk.members
-        assert anew.roster.void(first.document.hash)
+        assert anew.roster.removals.is_invite_void(first.document.hash)
 
 
 def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_kept_out() -> None:
@@ -366,17 +366,17 @@ def test_who_is_out_is_told_enough_to_see_it_and_a_member_or_another_nothing() -
     guest = MESH.joined("guest", other, host)
     below = MESH.joined("below", other, guest)
     by_deputy = deputy.joined("by the deputy", deputy.invite("of the deputy"), FOUNDER)
-    root = by_root(MESH.root)
+    root = root_certificate(MESH.root)
     about = VERIFIER.read(deputy.admin.raw)
     assert isinstance(about, AdminCertificate)
-    said = [MESH.lasting_evict(host, closed=True).raw, seal_ruling(MESH.id, about, root, MESH.root).raw]
+    said = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
     desk = desk_with(FOUNDER, host, fellow, guest, below, by_deputy)
     desk.take([root.raw, *said])
     assert set(desk.members) == {FOUNDER.key}
-    assert desk.roster.against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
+    assert desk.roster.evictions_against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
     for node, why in (host, said[0]), (fellow, said[0]), (guest, said[0]), (below, said[0]), (by_deputy, said[1]):
-        assert desk.roster.against(node.key, x25519_public(FOUNDER.curve)) == []
-        assert [remove.raw for remove in desk.roster.against(node.key, x25519_public(node.curve))] == [why]
+        assert desk.roster.evictions_against(node.key, x25519_public(FOUNDER.curve)) == []
+        assert [remove.raw for remove in desk.roster.evictions_against(node.key, x25519_public(node.curve))] == [why]
         own = desk_with(node)
         own.take([root.raw, why])
         assert node.key not in own.members
@@ -446,9 +446,9 @@ def test_an_invite_is_void_once_a_user_was_evicted() -> None:
     invite = MESH.invite("many", uses=9)
     user = MESH.joined("user", invite, FOUNDER)
     desk = desk_with(FOUNDER, user)
-    assert not desk.roster.void(invite.document.hash)
+    assert not desk.roster.removals.is_invite_void(invite.document.hash)
     desk.take([MESH.evict(user).raw, user.leave(9, serial=9).raw])
-    assert desk.roster.void(invite.document.hash)
+    assert desk.roster.removals.is_invite_void(invite.document.hash)
 
 
 def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
@@ -456,7 +456,7 @@ def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
     shown, hidden = (MESH.joined("user", invite, FOUNDER) for invite in invites[:2])
     desk = desk_with(FOUNDER, shown)
     desk.take([*hidden.certificates, MESH.evict(shown).raw])
-    assert [desk.roster.void(invite.document.hash) for invite in invites] == [True, True, False]
+    assert [desk.roster.removals.is_invite_void(invite.document.hash) for invite in invites] == [True, True, False]
 
 
 def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came_back_by_it() -> None:
@@ -466,8 +466,8 @@ def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came
     desk.take([MESH.evict(user, closed=True).raw])
     desk.take(MESH.joined("user", again, FOUNDER, serial=2).documents(2))
     assert user.key in desk.members
-    assert desk.roster.void(before.document.hash)
-    assert not desk.roster.void(again.document.hash)
+    assert desk.roster.removals.is_invite_void(before.document.hash)
+    assert not desk.roster.removals.is_invite_void(again.document.hash)
 
 
 def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobody() -> None:

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.rulings import by_root, seal_ruling
+from smeg.documents.rulings import root_certificate, seal_admin_change
 from smeg.documents.signed_settings import LONGEST, PART, newest, seal_setting
 from smeg.membership.history import entries
 from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh
@@ -61,9 +61,9 @@ def test_a_removed_admin_s_setting_stays_if_the_removal_says_so(stands: bool):
     desk = Desk(MESH.id)
     documents = signed(b"by the second", by=SECOND)
     desk.take(documents)
-    root, about = by_root(MESH.root), VERIFIER.read(SECOND.admin.raw)
+    root, about = root_certificate(MESH.root), VERIFIER.read(SECOND.admin.raw)
     kept = [VERIFIER.read(documents[-1]).hash[:8]] if stands else []
-    desk.take([root.raw, seal_ruling(MESH.id, about, root, MESH.root, WALL, kept).raw])
+    desk.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, kept).raw])
     assert value(desk) == (b"by the second" if stands else None)
 
 

@@ -40,7 +40,7 @@ from smeg.local.remembered import about, remember
 
 MESHES = "meshes"
 STAGED, READY = ".restoring", ".restored"
-_KEPT = re.compile(
+_ARCHIVED = re.compile(
     r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|[a-z]+\.key(\.next)?)"
 )
@@ -75,7 +75,7 @@ def take(folder: Path, documents: DocumentTable) -> Path:
 
 def _files(folder: Path) -> Iterator[Path]:
     for path in sorted(folder.rglob("*")):
-        if _KEPT.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
+        if _ARCHIVED.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
             yield path
 
 
@@ -93,7 +93,7 @@ def put_back(folder: Path, archive: bytes) -> tuple[str, ...]:
         _remove(staged)
         try:
             _unpack(archive, staged)
-            meshes = tuple(_revive(staged))
+            meshes = tuple(_mark_restored(staged))
             write_name(staged, next((name for _, name in meshes if name), ""))
             os.rename(staged, folder / READY)
         except BaseException:
@@ -131,7 +131,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
             for member in tar:
                 content = tar.extractfile(member)
-                if content is None or not (member.name == DATABASE or _KEPT.fullmatch(member.name)):
+                if content is None or not (member.name == DATABASE or _ARCHIVED.fullmatch(member.name)):
                     raise LocalError("backup-damaged", "the backup contains unexpected files", "use another one")
                 path = folder / member.name
                 if path.parent != folder:
@@ -141,7 +141,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         raise LocalError("backup-damaged", f"the backup cannot be unpacked: {error}", "use another one") from error
 
 
-def _revive(folder: Path) -> Iterator[tuple[str, str]]:
+def _mark_restored(folder: Path) -> Iterator[tuple[str, str]]:
     """Note in each mesh that it was restored, so that the daemon first asks the others for what is newer than the
     backup. Yields the names of the meshes, each with the name of this node there."""
     node = node_key(read_secret(folder / "identity.key"))

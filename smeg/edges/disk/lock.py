@@ -19,7 +19,7 @@ from smeg.errors import LocalError
 _OPEN = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
 """times that the file may vanish between opening and locking it. Each time another holder has come and gone."""
-_LOOK_EVERY = 0.05
+_POLL_INTERVAL = 0.05
 """seconds between two checks whether the lock is still held."""
 
 
@@ -28,11 +28,11 @@ def await_end(folder: Path, seconds: float, while_removing: float = 0.0) -> None
     `seconds` or, if the holder only removes what an earlier daemon has left, `while_removing`: such a removal ends by
     itself."""
     path, began = folder / "lock", time.monotonic()
-    while _is_held(path) and time.monotonic() < began + (while_removing if _removes(path) else seconds):
-        time.sleep(_LOOK_EVERY)
+    while _is_held(path) and time.monotonic() < began + (while_removing if _holder_cleans_up(path) else seconds):
+        time.sleep(_POLL_INTERVAL)
 
 
-def _removes(path: Path) -> bool:
+def _holder_cleans_up(path: Path) -> bool:
     """Whether the holder was started by `smeg-node --clean-up`."""
     try:
         return b"--clean-up" in Path("/proc", path.read_text().strip(), "cmdline").read_bytes().split(b"\0")
@@ -62,13 +62,13 @@ class StateLock:
 
     def __init__(self, folder: Path) -> None:
         self._path = folder / "lock"
-        self._descriptor: int | None = self._take()
+        self._descriptor: int | None = self._acquire()
         with suppress(OSError):
             # The pid is only for people, so a full disk must not keep the daemon from starting.
             os.ftruncate(self._descriptor, 0)
             os.pwrite(self._descriptor, f"{os.getpid()}\n".encode(), 0)
 
-    def _take(self) -> int:
+    def _acquire(self) -> int:
         for _ in range(_ATTEMPTS):
             try:
                 descriptor = os.open(self._path, _OPEN, PRIVATE_FILE)
@@ -77,10 +77,10 @@ class StateLock:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 # The last holder may have removed the file after it was opened here. Then this lock protects nothing.
-                if self._names(descriptor):
+                if self._is_at_path(descriptor):
                     return descriptor
             except BlockingIOError:
-                problem = self._taken(descriptor)
+                problem = self._held_error(descriptor)
                 os.close(descriptor)
                 raise problem from None
             except OSError as error:
@@ -91,14 +91,14 @@ class StateLock:
             "store-failed", f"cannot lock {self._path}: it keeps disappearing", "find out which program removes it"
         )
 
-    def _names(self, descriptor: int) -> bool:
+    def _is_at_path(self, descriptor: int) -> bool:
         """Whether the path still leads to the open file."""
         try:
             return os.path.samestat(os.stat(self._path, follow_symlinks=False), os.fstat(descriptor))
         except FileNotFoundError:
             return False
 
-    def _taken(self, descriptor: int) -> LocalError:
+    def _held_error(self, descriptor: int) -> LocalError:
         pid = os.pread(descriptor, 32, 0).decode("ascii", "replace").strip()
         folder = self._path.parent
         if not pid.isdecimal():
@@ -115,6 +115,6 @@ class StateLock:
         with suppress(OSError):
             # The file is removed while the lock is still held. A process that locks the removed file afterwards notices
             # that the path no longer leads to it.
-            if self._names(descriptor):
+            if self._is_at_path(descriptor):
                 self._path.unlink()
         os.close(descriptor)

@@ -39,7 +39,7 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
     "former": x25519_public,
 }
 """The key files of a mesh by their stem, and how to get the public key of each."""
-PASSING = ("planned", "former")
+TEMPORARY_KEYS = ("planned", "former")
 """Keys that exist only for a while. Earlier versions do not know them in `keys`, so each has a field of its own."""
 
 _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAME}}}")
@@ -96,7 +96,7 @@ def encode(mesh: StoredMesh) -> bytes:
         "root": base64(mesh.root),
         "interface": mesh.interface,
         "listenPort": mesh.listen_port,
-        "keys": {stem: key for stem, key in keys.items() if stem not in PASSING},
+        "keys": {stem: key for stem, key in keys.items() if stem not in TEMPORARY_KEYS},
         "admission": [base64(document) for document in mesh.admission],
         "contacts": [_contact_fields(contact) for contact in mesh.contacts],
     }
@@ -149,18 +149,18 @@ def parse(data: bytes, mesh: str) -> Description:
     if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
         raise ValueError("mesh.json has a name, interface or port that cannot be")
     if (
-        not others.keys() <= PUBLIC_KEY_OF.keys() - {*PASSING}
+        not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
         or len(admission) > MAX_ADMISSION
         or len(contacts) > MAX_CONTACTS
     ):
         raise ValueError("mesh.json has too many keys, certificates or contacts")
-    overlap, former, passing = _passing(rest)
+    overlap, former, temporary = _temporary_keys(rest)
     return Description(
         name,
         _octets(root, KEY_BYTES),
         interface,
         port,
-        {stem: _octets(key, KEY_BYTES) for stem, key in {**keys, **passing}.items()},
+        {stem: _octets(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
         tuple(_octets(document) for document in admission),
         tuple(_contact(contact) for contact in contacts),
         _card(rest.get("card", {})),
@@ -180,7 +180,7 @@ def _restored(value: object) -> tuple[int, bool]:
     raise ValueError("mesh.json does not say correctly when it was restored")
 
 
-def _passing(rest: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
+def _temporary_keys(rest: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
     """Returns the overlap of the planned key, the details of the former key, and the public keys of both by stem."""
     overlap, former, keys = 0, ("", 0, 0), dict[str, object]()
     match rest.get("planned"):

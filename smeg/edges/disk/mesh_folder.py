@@ -22,7 +22,7 @@ from smeg.edges.disk.keyfiles import (
     write_file,
     write_secret,
 )
-from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PASSING, PUBLIC_KEY_OF, Description, parse, secrets
+from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
 from smeg.edges.disk.worked_endpoints import read_worked
 from smeg.errors import LocalError, Problem
 from smeg.model.stored import StoredMesh
@@ -51,7 +51,7 @@ class MeshFolder:
         """
         described = self._read_description()
         try:
-            self._settle(described.keys)
+            self._commit_staged_keys(described.keys)
             wireguard = read_secret(self.path / "wireguard.key")
         except LocalError as error:
             if error.problem.code not in ("key-file-missing", "key-file-damaged"):
@@ -68,18 +68,18 @@ class MeshFolder:
             wireguard,
             described.admission,
             described.contacts,
-            _authority(self.path / "root.key", problems),
-            _authority(self.path / "admin.key", problems),
+            _read_authority_key(self.path / "root.key", problems),
+            _read_authority_key(self.path / "admin.key", problems),
             statics=described.statics,
             card=described.card,
-            planned=described.planned_key(self._passing("planned", described.keys)),
-            former=described.former_key(self._passing("former", described.keys)),
+            planned=described.planned_key(self._read_temporary_key("planned", described.keys)),
+            former=described.former_key(self._read_temporary_key("former", described.keys)),
             worked=read_worked(self.path),
             restored=described.restored,
             stale=described.stale,
         )
 
-    def _passing(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:
+    def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:
         """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
         if stem not in public:
             return None
@@ -106,7 +106,7 @@ class MeshFolder:
         if not os.path.lexists(self.path):
             return False
         try:
-            self._settle(self._read_description().keys)
+            self._commit_staged_keys(self._read_description().keys)
         except ValueError as error:
             self.set_aside(str(error))
             return False
@@ -129,7 +129,7 @@ class MeshFolder:
     def describe(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
         write_file(self._description, description, PRIVATE_FILE)
-        self._settle(parse(description, self.path.name).keys)
+        self._commit_staged_keys(parse(description, self.path.name).keys)
 
     def forget_root(self) -> None:
         """Delete the root key. Raises `LocalError` (`root-not-exported`) if it was not exported."""
@@ -163,7 +163,7 @@ class MeshFolder:
             self.remove()
             return None
         kept = self._rename("left")
-        for stem in ("wireguard", *PASSING):
+        for stem in ("wireguard", *TEMPORARY_KEYS):
             for suffix in (".key", ".key.next"):
                 (kept / f"{stem}{suffix}").unlink(missing_ok=True)
         sync_folder(kept)
@@ -188,7 +188,7 @@ class MeshFolder:
             raise ValueError("it has no mesh.json") from error
         return parse(data, self.path.name)
 
-    def _settle(self, public: Mapping[str, bytes]) -> None:
+    def _commit_staged_keys(self, public: Mapping[str, bytes]) -> None:
         """Put the waiting key files that `mesh.json` names in place, and remove the others. Planned and former keys
         that it no longer names are removed, too."""
         for stem, public_key in PUBLIC_KEY_OF.items():
@@ -200,7 +200,7 @@ class MeshFolder:
                 else:
                     waiting.unlink()
                 sync_folder(self.path)
-            if stem in PASSING and stem not in public and os.path.lexists(path):
+            if stem in TEMPORARY_KEYS and stem not in public and os.path.lexists(path):
                 path.unlink()
                 sync_folder(self.path)
 
@@ -219,7 +219,7 @@ class MeshFolder:
         return aside
 
 
-def _authority(path: Path, problems: list[Problem]) -> Secret | None:
+def _read_authority_key(path: Path, problems: list[Problem]) -> Secret | None:
     """Read a root or admin key. A mesh runs without them, so a damaged one is only reported."""
     try:
         return read_secret(path)

@@ -100,12 +100,12 @@ class Store:
             if self._documents.open() and used:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
                 problems.append(Problem("database-damaged", message, RELEARN))
-            meshes, untouched = self._load_meshes(problems)
+            meshes, not_loaded = self._load_meshes(problems)
         documents = self._documents.read()
         with suppress(LocalError):
             # These rows belong to unfinished joins and forgotten meshes. If they cannot be deleted now, the next start
             # does it.
-            self._documents.keep_only(untouched.union(mesh.id for mesh in meshes))
+            self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
         problems.extend(self.take_problems())
         loaded = tuple(replace(mesh, documents=documents.get(mesh.id, ())) for mesh in meshes)
         return Loaded(identity, curve, loaded, tuple(problems), read_endings(self._folder))
@@ -116,7 +116,7 @@ class Store:
 
         Raises `LocalError`: `mesh-unknown`, `mesh-damaged`, `mesh-newer`, `key-file-exposed`.
         """
-        folder = self._known(mesh)
+        folder = self._existing_folder(mesh)
         with system_calls(f"read {folder.path}"):
             try:
                 stored = folder.read([])
@@ -171,7 +171,7 @@ class Store:
         Raises `LocalError`: `mesh-unknown`, `mesh-invalid`, and `database-damaged` if the database turns out to be
         damaged. It is then set aside, nothing is saved, and the next call writes into a new one.
         """
-        self._known(mesh)
+        self._existing_folder(mesh)
         _check_sizes(documents)
         self._documents.replace(mesh, obsolete_hashes, documents)
 
@@ -203,31 +203,31 @@ class Store:
     def note_backup(self, meshes: Iterable[str]) -> None:
         """Note that the keys of these meshes are saved somewhere else, too."""
         for mesh in meshes:
-            write_file(self._known(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
+            write_file(self._existing_folder(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
 
     def note_export(self, mesh: str) -> None:
         """Note that the user has exported the root key of this mesh to a file."""
-        write_file(self._known(mesh).path / EXPORTED, b"", PRIVATE_FILE)
+        write_file(self._existing_folder(mesh).path / EXPORTED, b"", PRIVATE_FILE)
 
     def save_worked(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         """Save the endpoints at which WireGuard has answered. Raises `LocalError`: `mesh-unknown`."""
-        write_worked(self._known(mesh).path, endpoints)
+        write_worked(self._existing_folder(mesh).path, endpoints)
 
     def forget_root(self, mesh: str) -> None:
         """Delete the root key of a mesh. Raises `LocalError` (`root-not-exported`) if it is nowhere else."""
-        folder = self._known(mesh)
+        folder = self._existing_folder(mesh)
         with system_calls(f"delete the root key in {folder.path}"):
             folder.forget_root()
 
     def only_here(self) -> frozenset[str]:
         """The meshes with a root or admin key that has been saved nowhere else."""
-        return self._those(MeshFolder.has_only_keys)
+        return self._meshes_where(MeshFolder.has_only_keys)
 
     def roots_only_here(self) -> frozenset[str]:
         """The meshes with a root key that has been saved nowhere else."""
-        return self._those(MeshFolder.has_only_root)
+        return self._meshes_where(MeshFolder.has_only_root)
 
-    def _those(self, wanted: Callable[[MeshFolder], bool]) -> frozenset[str]:
+    def _meshes_where(self, wanted: Callable[[MeshFolder], bool]) -> frozenset[str]:
         with system_calls(f"read {self._meshes}"):
             names = [name for name in os.listdir(self._meshes) if _MESH_ID.fullmatch(name)]
             return frozenset(name for name in names if wanted(MeshFolder(self._meshes / name)))
@@ -247,7 +247,7 @@ class Store:
             raise LocalError("mesh-invalid", f"{mesh[:80]!r} is not a mesh id", "a mesh id is lower-case base32")
         return MeshFolder(self._meshes / mesh)
 
-    def _known(self, mesh: str) -> MeshFolder:
+    def _existing_folder(self, mesh: str) -> MeshFolder:
         self._check_open()
         folder = self._folder_of(mesh)
         # Otherwise documents that arrive late would be saved for a mesh that was forgotten.
@@ -270,11 +270,11 @@ class Store:
     def _load_meshes(self, problems: list[Problem]) -> tuple[list[StoredMesh], set[str]]:
         """Returns the meshes without their documents, and the ids of those that are on disk but were not loaded."""
         meshes: list[StoredMesh] = []
-        untouched: set[str] = set()
+        not_loaded: set[str] = set()
         for name in sorted(os.listdir(self._meshes)):
             path = self._meshes / name
             if (aside := _SET_ASIDE.fullmatch(name)) is not None:
-                untouched.add(aside[1])
+                not_loaded.add(aside[1])
             if not _MESH_ID.fullmatch(name) or path.is_symlink() or not path.is_dir():
                 continue
             folder = MeshFolder(path)
@@ -284,17 +284,17 @@ class Store:
             except ValueError as error:
                 problem = folder.set_aside(str(error))
                 if problem is not None:
-                    untouched.add(name)
+                    not_loaded.add(name)
                     problems.append(problem)
             except OSError as error:
-                untouched.add(name)
+                not_loaded.add(name)
                 problems.append(store_failed(f"read {path}", error).problem)
             except LocalError as error:
                 if error.problem.code not in ("store-failed", "mesh-newer"):
                     raise
-                untouched.add(name)
+                not_loaded.add(name)
                 problems.append(error.problem)
-        return meshes, untouched
+        return meshes, not_loaded
 
 
 def _check_sizes(documents: Iterable[bytes]) -> None:

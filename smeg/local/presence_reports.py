@@ -1,0 +1,117 @@
+"""Once a month this node writes a presence report into its record: the date, and the members that it sees.
+
+Other members need this only if no admin's daemon is up for a year (`smeg.membership.presence`).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Mapping
+
+from smeg.documents.attendance import DAY, KEY_PREFIX_BYTES, MAX_NAMED, MAX_NAMED_UP, Attendance, read_attendance
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Record
+from smeg.local.neighbours import Neighbours
+from smeg.local.record import OwnRecordWriter
+from smeg.membership.presence import MONTH
+from smeg.schedule import Schedule
+
+LONG_ABSENCE = 3 * MONTH
+"""days. A node that was off for longer than this has not been there all the time."""
+STARTUP_GRACE = 10.0
+"""seconds after a start in which a node may not know yet which members are off. Each new report is checked once more
+after the same time."""
+
+
+class PresenceReporter:
+    """`wall` gives seconds since 1970. All days are counted from 1970."""
+
+    def __init__(self, directory: Neighbours, wall: Callable[[], int]) -> None:
+        self._own = directory.own
+        self._directory = directory
+        self._wall = wall
+        self._up_since = 0
+        self._admission_day = 0
+        """The day of this node's first certificate. A clock that shows an earlier day is wrong."""
+        self._clock_was_wrong = False
+        """Whether the clock was wrong at the start. Then it is unknown for how long this node was off."""
+        self._needs_recheck = False
+        """Whether some of the members in the last report may be off."""
+        self._previously_seen: Mapping[bytes, int] = {}
+        """`Attendance.seen` of the report before."""
+        self._check_at: float | None = None
+        self._no_check_before = 0.0
+
+    def date_changed(self, now: float) -> None:
+        self._check_at = max(now, self._no_check_before)
+
+    def begin(self, writer: OwnRecordWriter, before: Record | None, now: float) -> None:
+        """Set the report for the first record after a start. `before` is the last record from an earlier start."""
+        self._check_at = self._no_check_before = now + STARTUP_GRACE
+        today, self._admission_day = self._wall() // DAY, writer.standing.serial // DAY
+        report = read_attendance(before.attendance) if before is not None else None
+        if report is None:
+            # A node that ran an older version was there, although its record does not say so.
+            self._up_since = self._admission_day
+            report = Attendance(max(today, self._admission_day), self._up_since)
+        else:
+            self._clock_was_wrong = today < report.day
+            self._up_since = report.since if today <= report.day + LONG_ABSENCE else today
+        writer.set_attendance(report.packed())
+
+    def poll(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
+        """Set a new report, if it is time for one."""
+        if not schedule.is_due(self._check_at):
+            return
+        self._check_at = None
+        last, today = read_attendance(writer.wanted.attendance), self._today()
+        if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
+            return
+        self._needs_recheck = not self._needs_recheck
+        if self._needs_recheck:
+            self._check_at = schedule.now + STARTUP_GRACE
+            self._previously_seen = last.seen if last is not None else {}
+        if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
+            self._up_since = today
+        self._clock_was_wrong = False
+        writer.set_attendance(Attendance(today, min(self._up_since, today), self._last_seen_days(today)).packed())
+
+    def _today(self) -> int | None:
+        """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
+        members' records. None if that date is too early, too."""
+        today = self._wall() // DAY
+        if today >= self._admission_day:
+            return today
+        reports = (read_attendance(member.record.attendance) for member in self._directory.members())
+        days = sorted(each.day for each in reports if each is not None)[-2:]
+        return days[0] if days and days[0] >= self._admission_day else None
+
+    def _last_seen_days(self, today: int) -> dict[bytes, int]:
+        """When this node saw the members that come next after it, as `Attendance.seen` needs it."""
+        members = self._directory.sorted_keys()
+        own = bisect_left(members, self._own)
+        found: dict[bytes, int] = {}
+        up = 0
+        for key in (*members[own:], *members[:own]):
+            day = self._last_seen(key, today) if key != self._own else None
+            if day is not None:
+                found[key[:KEY_PREFIX_BYTES]] = day
+                up += day == today
+            if up == MAX_NAMED_UP or len(found) == MAX_NAMED:
+                return found
+        return {**found, self._own[:KEY_PREFIX_BYTES]: today}
+
+    def _last_seen(self, node: NodeKey, today: int) -> int | None:
+        """The last day on which a member was there, as far as is known."""
+        if self._directory.is_up(node):
+            return today
+        report = read_attendance(self._directory.record(node).attendance)
+        # The date in the member's own record counts for a month, because the other nodes may not have checked in this
+        # time.
+        own_day = report.day if report is not None and 0 <= today - report.day < MONTH else 0
+        prefix = node[:KEY_PREFIX_BYTES]
+        if prefix in self._previously_seen:
+            return max(own_day, self._previously_seen[prefix])
+        # This node has not named the member before, but others may have seen it.
+        reports = (read_attendance(self._directory.record(other).attendance) for other in self._directory.sorted_keys())
+        return max([own_day, *(each.seen.get(prefix, 0) for each in reports if each is not None)]) or None

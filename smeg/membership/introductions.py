@@ -1,0 +1,64 @@
+"""A node introduces itself to a member that may not know it: it sends its certificates and its record (`PRESENT`).
+
+A member is answered with all documents of the mesh, if its replica differs. A node that is no longer a member gets the
+documents that have ended its membership, because it may not know them yet.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from smeg.documents.records import Record
+from smeg.errors import RemoteError
+from smeg.membership.ledger import Ledger
+from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
+from smeg.wire import MAX_PAYLOAD, Word, chunks, pack
+
+MAX_INTRODUCTION_ITEMS = 256
+"""The most items that are read of an introduction."""
+
+
+def presentation(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
+    """A `PRESENT` payload. If the chain of countersigners is very long, only its end is sent, and the receiver asks for
+    the rest."""
+    size = len(own.raw) + DIGEST_BYTES
+    fitting: list[bytes] = []
+    for raw in reversed(certificates):
+        size += len(raw) + 2
+        if size > MAX_PAYLOAD:
+            break
+        fitting.append(raw)
+    return pack(Word.PRESENT, [digest, *reversed(fitting), own.raw])
+
+
+def current_records(ledger: Ledger, documents: Iterable[bytes]) -> list[Record]:
+    """The records among these documents that are the newest of their nodes."""
+    found = []
+    for raw in documents:
+        with suppress(RemoteError):
+            record = ledger.verifier.read(raw)
+            if isinstance(record, Record) and ledger.replica.records.get(record.node) == record:
+                found.append(record)
+    return found
+
+
+def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
+    """The payloads that show the nodes of these records why they are no members. `curve` is the sender's CURVE key."""
+    documents: list[bytes] = []
+    for record in records:
+        for eviction in ledger.roster.evictions_against(record.node, curve):
+            documents += ledger.chain.with_issuers(eviction)
+        for witness in ledger.roster.proof_of_absence(record.node, wall):
+            documents += [*ledger.chain.ancestry([witness.credential]), witness.raw]
+    return list(chunks(Word.DOCUMENTS, list(dict.fromkeys(documents)))) if documents else []
+
+
+def state_for_member(ledger: Ledger, records: Iterable[Record], curve: bytes, digest: bytes) -> list[bytes]:
+    """The payloads with all documents of the mesh. Empty if the sender is no member, or has the same `digest`."""
+    members = (ledger.roster.get(record.node) for record in records)
+    if not any(member is not None and member.standing.curve == curve for member in members):
+        return []
+    if digest == ledger.replica.digest.of():
+        return []
+    return ledger.repair.everything() if digest == EMPTY else ledger.repair.documents(ledger.replica)
