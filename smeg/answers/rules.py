@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import node_id
+from smeg.device.relays import Relays
+from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING, read_body
 from smeg.model.tags import tags_of_members
+from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
+from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, known_entities, with_named_networks
 from smeg.rules.naming import Checked, Remarks, check
-from smeg.rules.places import Place, as_network, known_places, with_named
-from smeg.rules.reading import MAX_TEXT, read
+from smeg.rules.reading import INTERNET, MAX_TEXT, PREFIXES, read
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import SignedRules, rules_in
 from smeg.wire import END_TO_END_SINCE as KNOW_RULES_SINCE
 
 SHOWN_MISTAKES = 10
+_UNPROVEN = {
+    Kind.PHONE: "the member that serves a phone can send in its name",
+    Kind.NETWORK: "the member in front of a network can send in its name",
+    Kind.OUTSIDE: "every bridge between the meshes can send in its name",
+    Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
+}
 
 
 class RulesReport:
@@ -39,12 +49,13 @@ class RulesReport:
     def _present(self) -> Setting | None:
         return self._settings.get(SETTING)
 
-    def _places(self) -> tuple[Place, ...]:
-        return known_places(self._view.id, self._view.table, self._annexes, self._evicts, self._wall)
+    def _entities(self) -> tuple[Entity, ...]:
+        return known_entities(self._view.id, self._view.table, self._annexes, self._evicts, self._wall)
 
     def show(self) -> dict[str, Any]:
         """The rules, and which members enforce them."""
         signed, present = rules_in(self._settings), self._present
+        entities = self._entities()
         rows = [self._enforcing(key) for key in self._view.table]
         return {
             "mesh": {"name": self._view.name, "id": self._view.id},
@@ -54,10 +65,21 @@ class RulesReport:
             "by": self._signer(present) if present is not None else "",
             "trial_until": signed.until or None,
             "members": rows,
-            "phones": sum(place.kind.value == "phone" for place in self._places()),
-            "gone": self._gone(signed),
+            "phones": sum(entity.kind is Kind.PHONE for entity in entities),
+            "unproven": list(self._unproven(signed.access(entities))) if signed.text is not None else [],
+            "gone": _gone(signed, entities),
             "lost_by": [self._signer(each) for each in self._lost()],
         }
+
+    def _unproven(self, access: Access) -> Iterator[str]:
+        """A sentence for each kind of allowed source whose packets others could forge."""
+        allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
+        decrypted = Relays(self._view.table, self._view.pruned).all_read()
+        sources = (access.entities[index] for index in indexes(allowed))
+        unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
+        for kind, words in _UNPROVEN.items():
+            if found := [each for each in unproven if each.kind is kind]:
+                yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
     def _lost(self) -> list[Setting]:
         """Rules that do not count, because another admin has signed the same version at the same time."""
@@ -88,24 +110,18 @@ class RulesReport:
         about = {"name": member.record.name, "node": node_id(key), "alive": alive}
         return {**about, "state": state, "version": version, "problem": problem}
 
-    def _gone(self, signed: SignedRules) -> list[str]:
-        """The names in the rules whose nodes are no longer in the mesh."""
-        known = {place.id for place in self._places()}
-        nodes = {name: ids for name, ids in signed.names.items() if not name.startswith("mesh:")}
-        return sorted(name for name, ids in nodes.items() if not known & set(ids))
-
     def _checked(self, text: str) -> Checked:
         if len(text) > MAX_TEXT:
             raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {MAX_TEXT} are read")
         # This is what admins sign, so nothing else is checked.
         text = str(SignedRules(text).numbered(0).text)
-        return check(text, self._places(), self._meshes, rules_in(self._settings))
+        return check(text, self._entities(), self._meshes, rules_in(self._settings))
 
     def check(self, text: str) -> dict[str, Any]:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
         checked = self._checked(text)
         signed = checked.signed
-        changes = [] if checked.mistakes else differences(rules_in(self._settings), signed, self._places())
+        changes = [] if checked.mistakes else differences(rules_in(self._settings), signed, self._entities())
         allows = signed.rules is not None and bool(signed.rules.allow)
         return {
             "mistakes": _remarks(checked.mistakes),
@@ -133,19 +149,18 @@ class RulesReport:
     def why(self, source: str, destination: str, port: str) -> dict[str, Any]:
         """Whether a member reaches another one, and by which rule. Raises `LocalError`."""
         signed = rules_in(self._settings)
-        named = [text for text in (source, destination) if as_network(text) is not None]
-        access = signed.access(with_named(self._places(), named))
-        one, other = (self._find(access.places, text) for text in (source, destination))
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
+        access = signed.access(with_named_networks(self._entities(), self._networks(signed, source, destination)))
+        one, other = self._find(access, source), self._find_destination(access, destination)
         rule = access.allowing(one, other, services)
         lines = (signed.text or "").splitlines()[rule.line - 1 : rule.last] if rule is not None else []
         return {
             "mesh": self._view.name,
-            "from": access.places[one].name,
-            "to": access.places[other].name,
+            "from": access.entities[one].name,
+            "to": access.entities[other].name,
             "allowed": rule is not None,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
@@ -153,13 +168,42 @@ class RulesReport:
             "services": listed(access.services(one, other)),
         }
 
-    def _find(self, places: Sequence[Place], text: str) -> int:
-        network = as_network(text)
-        found = [at for at, place in enumerate(places) if place.is_called(text) or network in place.networks]
-        if len(found) == 1:
-            return found[0]
-        message = f"{text!r} could be any of {len(found)} members" if found else f"no member is called {text!r}"
-        raise LocalError("ambiguous-node" if found else "unknown-node", message, "`smeg-cli members` lists them")
+    def _networks(self, signed: SignedRules, *names: str) -> dict[Network, str]:
+        """The networks that the rules or these names stand for, and those of this node's other meshes."""
+        found = {network: name for name in names if (network := as_network(name)) is not None} | signed.networks()
+        for mesh in self._meshes.keys() - {self._view.id}:
+            found[overlay_prefix(mesh)] = f"mesh:{self._meshes[mesh]}"
+        return found
+
+    def _find(self, access: Access, name: str) -> int:
+        """The index of the one entity with this name, address or tag. Raises `LocalError`."""
+        network = as_network(name)
+        bitmap = access.where(lambda entity: entity.is_called(name) or network in entity.networks)
+        found = list(indexes(access.bitmap(name) if name.startswith(PREFIXES) and not bitmap else bitmap))
+        if len(found) > 1:
+            message = f"{name!r} could be any of {len(found)} members"
+            raise LocalError("ambiguous-node", message, "`smeg-cli members` lists them")
+        if not found:
+            hint = "`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
+            raise LocalError("unknown-node", f"no member of {self._view.name} is called {name!r}", hint)
+        return found[0]
+
+    def _find_destination(self, access: Access, name: str) -> int:
+        """Like `_find`. A public address outside the mesh stands for the internet."""
+        index = self._find(access, name)
+        entity = access.entities[index]
+        if entity.kind is not Kind.OUTSIDE:
+            return index
+        if entity.networks[0].is_global:
+            return self._find(access, INTERNET)
+        message = f"{name} is neither in {self._view.name} nor shared there"
+        raise LocalError("unknown-node", message, "for another mesh, ask on one of its members: its own rules decide")
+
+
+def _gone(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
+    """The names in the rules whose nodes are no longer in the mesh."""
+    known = {entity.id for entity in entities}
+    return sorted(name for name, ids in signed.names.items() if not name.startswith("mesh:") and known.isdisjoint(ids))
 
 
 def _remarks(remarks: Remarks) -> list[dict[str, Any]]:

@@ -221,8 +221,8 @@ def _status(found: Mapping[str, Any]) -> None:
         tell("note", f"{name} signed version {found['version']} at the same time; those rules do not count", "yellow")
     for name in found["gone"]:
         tell("note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow")
-    if found["phones"]:
-        tell("note", "for packets of phones, the members that serve them are trusted", "yellow")
+    for sentence in found["unproven"]:
+        tell("note", sentence, "yellow")
     columns: dict[str, Cell] = {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}
     if late := [row for row in rows if row["state"] != "enforced"]:
         show_rows(late, columns, ("PROBLEM",))

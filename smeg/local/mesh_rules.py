@@ -20,8 +20,8 @@ LONGEST_TRIAL = 24 * 3600
 """seconds."""
 LAST_VERSION = 10**15 - 1
 """The highest version that a comment in rules can name."""
-OTHERS_WAIT = 30.0
-"""seconds after which other admins end a trial whose time is over."""
+TAKEOVER_DELAY = 30.0
+"""seconds after the end of a trial at which other admins bring the former rules back."""
 Signed = tuple[tuple[bytes, ...], dict[str, Any]]
 """The documents to publish, and the answer."""
 
@@ -56,7 +56,7 @@ class MeshRules:
     def _apply(self, arguments: Mapping[str, Any], present: Setting | None) -> Signed:
         version = arguments.get("version")
         based_on = None if version is None else whole(arguments, "version", 0, 0, LAST_VERSION)
-        if present is not None and arguments.get("replace") is not True and self._has_others_since(based_on):
+        if present is not None and arguments.get("replace") is not True and self._changed_by_others(based_on):
             message = f"another admin has changed the rules since: the mesh has version {present.version}"
             hint = "see it with `smeg-cli rules show`, or replace it with `smeg-cli rules apply --replace`"
             raise LocalError("rules-changed", message, hint)
@@ -67,7 +67,7 @@ class MeshRules:
         ids = {str(name): tuple(map(str, found)) for name, found in names.items()}
         return self._sign(SignedRules(str(arguments.get("text")), ids, self._wall() + trial if trial else 0), present)
 
-    def _has_others_since(self, version: int | None) -> bool:
+    def _changed_by_others(self, version: int | None) -> bool:
         """Whether other admins have signed rules after this version. Without a version, whether they have signed the
         present ones."""
         known = versions(self._neighbours.evicts.values()).get(SETTING, [])
@@ -80,7 +80,7 @@ class MeshRules:
         return replace(rules_of(earlier[0] if earlier else None), until=0)
 
     def _sign(self, rules: SignedRules, present: Setting | None) -> Signed:
-        if rules.says_the_same(rules_of(present)):
+        if rules.equals_but_for_version(rules_of(present)):
             return (), {"version": present.version if present is not None else 0, "already": True}
         version = present.version + 1 if present is not None else 1
         value = pack(rules.numbered(version))
@@ -96,7 +96,7 @@ class MeshRules:
         until = rules_of(present).until
         if present is None or not until or present.version == self._undone or not self._authority.is_admin():
             return
-        wait = until - self._wall() + (0 if self._is_own(present) else OTHERS_WAIT)
+        wait = until - self._wall() + (0 if self._is_own(present) else TAKEOVER_DELAY)
         if schedule.is_due(schedule.now + wait):
             self._undone = present.version
             yield self._sign(self._former(), present)[0]

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import orjson
 
 from smeg.documents.annexes import Annex
+from smeg.documents.keys import NodeKey
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""
@@ -14,10 +15,11 @@ LABEL = "rules"
 """The label of the annex."""
 MAX_PROBLEM = 200
 """characters."""
+Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 def body(version: int, problem: str) -> bytes:
-    """Empty if there is nothing to say, because the mesh has no rules."""
+    """Empty if the mesh has no rules and the host has no problem."""
     if problem:
         return orjson.dumps({"problem": problem[:MAX_PROBLEM]})
     return orjson.dumps({"version": version}) if version else b""
@@ -25,9 +27,9 @@ def body(version: int, problem: str) -> bytes:
 
 def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
     """The version that a member enforces, and its problem. 0 and empty if it says neither."""
-    said = annexes.get(LABEL)
+    annex = annexes.get(LABEL)
     try:
-        match orjson.loads(said.body) if said is not None and said.body else None:
+        match orjson.loads(annex.body) if annex is not None and annex.body else None:
             case {"version": int(version)}:
                 return version, ""
             case {"problem": str(problem)}:
@@ -35,3 +37,14 @@ def read_body(annexes: Mapping[str, Annex]) -> tuple[int, str]:
     except ValueError:
         pass
     return 0, ""
+
+
+def equal_but_for_reports(before: Annexes, after: Annexes) -> bool:
+    """Whether only annexes with `LABEL` differ. After new rules, every member publishes one."""
+
+    def others(annexes: Annexes, author: NodeKey) -> dict[str, Annex]:
+        return {label: annex for label, annex in annexes.get(author, {}).items() if label != LABEL}
+
+    changed = [author for author, own in after.items() if before.get(author) is not own]
+    removed = [author for author in before if author not in after]
+    return all(others(before, author) == others(after, author) for author in (*changed, *removed))

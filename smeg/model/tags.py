@@ -18,7 +18,7 @@ from smeg.documents.records import Member
 from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 
-_BEGINNING = "tags:"
+_PREFIX = "tags:"
 MOST = 32
 """tags of one member."""
 NONE: frozenset[str] = frozenset()
@@ -26,12 +26,12 @@ NONE: frozenset[str] = frozenset()
 
 def of_member(node: NodeKey) -> str:
     """The name of the setting with the tags of a member."""
-    return _BEGINNING + node_id(node)
+    return _PREFIX + node_id(node)
 
 
 def of_invitation(invite: bytes) -> str:
-    """The name of the setting with the tags of those who join with an invitation. `invite` is its hash."""
-    return _BEGINNING + "invitation:" + base32(invite)
+    """The name of the setting with the tags of the members that join with an invitation. `invite` is its hash."""
+    return _PREFIX + "invitation:" + base32(invite)
 
 
 def value(tags: Iterable[str], entrance: bytes | None = None) -> bytes:
@@ -64,16 +64,16 @@ def tags_of_members(
     members: Mapping[NodeKey, Member], settings: Mapping[str, Setting]
 ) -> dict[NodeKey, frozenset[str]]:
     """The members that have tags."""
-    if not any(name.startswith(_BEGINNING) for name in settings):
+    if not any(name.startswith(_PREFIX) for name in settings):
         return {}
     found = ((key, tags_of(member, settings)) for key, member in members.items())
     return {key: tags for key, tags in found if tags}
 
 
-def _read(said: bytes, entrance: bytes | None) -> frozenset[str] | None:
+def _read(content: bytes, entrance: bytes | None) -> frozenset[str] | None:
     """The tags in a setting. None if they are for an earlier membership."""
     try:
-        match orjson.loads(said):
+        match orjson.loads(content):
             case {"tags": list(tags), "entrance": str(of)} if of == base32(entrance or b""):
                 return frozenset(tag for tag in tags if isinstance(tag, str))
     except ValueError:

@@ -1,6 +1,6 @@
 """Finds the members, phones and meshes that rules name, and tests whether the rules do what their writer expects.
 
-Both happens once, on the node where the rules are signed. Later, a member that takes the name of another one gains
+Both happen once, on the node where the rules are signed. Later, a member that takes the name of another one gains
 nothing, because signed rules contain ids.
 """
 
@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 from difflib import get_close_matches
 
 from smeg.documents.addresses import overlay_prefix
-from smeg.rules.access import Access, numbers
-from smeg.rules.places import Kind, Place, as_network
-from smeg.rules.reading import ALL, INTERNET, KINDS, Rules, Test, read
+from smeg.rules.access import Access, indexes
+from smeg.rules.entities import Entity, Kind, as_network, contains
+from smeg.rules.reading import ALL, INTERNET, PREFIXES, Rules, Test, read
 from smeg.rules.services import EVERYTHING, listed
 from smeg.rules.signed_rules import NO_RULES, SignedRules
 
 Remarks = list[tuple[int, str]]
-"""Each with its line."""
+"""Messages, each with its line."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,34 +33,37 @@ class Checked:
     """Names that stand for other nodes than in the present rules."""
 
 
-def check(text: str, places: Sequence[Place], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
+def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
     reading = read(text)
-    names = _Names(reading.rules, places, meshes, present)
+    names = _Names(reading.rules, entities, meshes, present)
     signed = SignedRules(text, names.found)
     if reading.mistakes or names.mistakes:
         return Checked(signed, sorted([*reading.mistakes, *names.mistakes]))
-    access = signed.access(places)
+    access = signed.access(entities)
     # Only a text without other mistakes can be tested.
     failed = [(test.line, why) for test in reading.rules.tests if (why := _failure(access, test))]
-    return Checked(signed, failed, _nobody(access, reading.rules), tuple(names.moved))
+    failed += _networks_with_members(access, reading.rules)
+    return Checked(signed, sorted(failed), _warnings(access, reading.rules), tuple(names.moved))
 
 
 class _Names:
     """The ids that belong to the names in rules."""
 
-    def __init__(self, rules: Rules, places: Sequence[Place], meshes: Mapping[str, str], present: SignedRules) -> None:
+    def __init__(
+        self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules
+    ) -> None:
         self.found: dict[str, tuple[str, ...]] = {}
         self.mistakes: Remarks = []
         self.moved: list[str] = []
         self._rules = rules
-        self._hosts = [place for place in places if place.kind in (Kind.MEMBER, Kind.PHONE)]
-        self._called: defaultdict[str, list[Place]] = defaultdict(list)
-        for place in self._hosts:
-            for name in {place.name, place.alias} - {""}:
-                self._called[name].append(place)
+        self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.PHONE)]
+        self._by_name: defaultdict[str, list[Entity]] = defaultdict(list)
+        for entity in self._hosts:
+            for name in {entity.name, entity.alias} - {""}:
+                self._by_name[name].append(entity)
         for group in rules.groups:
-            if group in self._called:
+            if group in self._by_name:
                 line = rules.lines.get(group, 1)
                 self.mistakes.append((line, f"groups.{group}: is also the name of a member; expected another name"))
         for name, line in rules.lines.items():
@@ -73,43 +76,56 @@ class _Names:
                 if not self.found[name]:
                     words = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
                     self.mistakes.append((line, words))
-            elif not name.startswith(KINDS):
+            elif not name.startswith(PREFIXES):
                 self._host(name, line, present.names.get(name, ()))
 
     def _host(self, name: str, line: int, before: Sequence[str]) -> None:
         """Find the member or phone with this name or id."""
-        found = self._called.get(name) or [place for place in self._hosts if place.is_called(name)]
-        self.found[name] = tuple(place.id for place in found)
+        found = self._by_name.get(name) or [entity for entity in self._hosts if entity.is_called(name)]
+        self.found[name] = tuple(entity.id for entity in found)
         if not found:
             self.mistakes.append((line, self._unknown(name)))
         elif len(found) > 1:
-            could = " or ".join(place.alias if place.kind is Kind.PHONE else place.id for place in found)
+            could = " or ".join(entity.alias if entity.kind is Kind.PHONE else entity.id for entity in found)
             self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))
         elif before and found[0].id not in before:
             self.moved.append(name)
 
     def _unknown(self, name: str) -> str:
         tag = next((f"tag:{name}" for host in self._hosts if name in host.tags), "")
-        near = [tag] if tag else get_close_matches(name, [*self._called, *self._rules.groups, ALL, INTERNET], 1)
+        near = [tag] if tag else get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
         meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
         return f"{name}: is no member, phone or group; {meant}"
 
 
-def _nobody(access: Access, rules: Rules) -> Remarks:
+def _networks_with_members(access: Access, rules: Rules) -> Remarks:
+    """Sources that are networks with the addresses of members. The kernel would let these members in, although the rule
+    does not name them."""
+    addresses = [entity.networks[0] for entity in access.entities if entity.kind is Kind.MEMBER]
+    outside = access.where(lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate)
+    return [
+        (rule.line, f"from: {access.entities[index].name} contains members; expected `all`, or a network without them")
+        for rule in rules.allow
+        for index in indexes(access.bitmap(*rule.sources) & outside)
+        if any(contains(access.entities[index].networks[0], address) for address in addresses)
+    ]
+
+
+def _warnings(access: Access, rules: Rules) -> Remarks:
     """The names that stand for nobody now, which may be spelt wrong."""
-    tags = {f"tag:{tag}" for place in access.places for tag in place.tags}
-    sites = {f"site:{place.site}" for place in access.places if place.site}
+    tags = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
+    sites = {f"site:{entity.site}" for entity in access.entities if entity.site}
     found: Remarks = []
     for rule in rules.allow:
         for name in rule.sources:
-            if access.bits(name) and not access.bits(name) & access.beginning:
+            if access.bitmap(name) and not access.bitmap(name) & access.initiators:
                 found.append((rule.line, f"{name}: machines there cannot begin connections to members"))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in tags | sites:
             near = get_close_matches(name, sorted(tags | sites), 1)
             found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
         elif as_network(name) is not None and not any(
-            access.places[at].kind is not Kind.OUTSIDE for at in numbers(access.bits(name))
+            access.entities[at].kind is not Kind.OUTSIDE for at in indexes(access.bitmap(name))
         ):
             found.append((line, f"{name}: no member shares this network now"))
     return found
@@ -118,15 +134,15 @@ def _nobody(access: Access, rules: Rules) -> Remarks:
 def _failure(access: Access, test: Test) -> str:
     """Why a test does not hold; empty if it does."""
     what = "anything" if test.services == EVERYTHING else listed(test.services)
-    sources, destinations = access.bits(test.source) & access.beginning, access.bits(test.destination)
+    sources, destinations = access.bitmap(test.source) & access.initiators, access.bitmap(test.destination)
     wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
     if test.reach and not (sources and destinations):
         return f"tests: {wanted} {test.destination if sources else test.source} is nobody"
-    for source in numbers(sources):
-        for destination in numbers(destinations & ~(1 << source)):
+    for source in indexes(sources):
+        for destination in indexes(destinations & ~(1 << source)):
             rule = access.allowing(source, destination, test.services)
             if (rule is not None) != test.reach:
-                pair = f"{access.places[source].name} to {access.places[destination].name}, {what}"
+                pair = f"{access.entities[source].name} to {access.entities[destination].name}, {what}"
                 why = "no rule allows it" if rule is None else f"the rule on line {rule.line} allows it"
                 return f"tests: {pair}: {wanted} {why}"
     return ""

@@ -16,6 +16,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from difflib import get_close_matches
+from functools import lru_cache
 from ipaddress import ip_network
 
 from yaml.nodes import MappingNode, Node, SequenceNode
@@ -31,17 +32,17 @@ MAX_TEXT = 256 * 1024
 """characters of a file."""
 MAX_RULES = 2000
 MAX_GROUPS = 1000
-DEEPEST = 16
+MAX_DEPTH = 16
 """groups inside each other."""
 ALL, INTERNET = "all", "internet"
-KINDS = "tag:", "site:", "mesh:"
-"""Beginnings of names that are not those of members, phones and groups."""
+PREFIXES = "tag:", "site:", "mesh:"
+"""Names with these prefixes are no members, phones or groups."""
 VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 """The comment with the version that a text belongs to."""
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
-_WHO = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
+_NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
-_OF_A_RULE, _OF_A_TEST = ("from", "to", "ports"), ("from", "to", "port", "reach")
+_RULE_KEYS, _TEST_KEYS = ("from", "to", "ports"), ("from", "to", "port", "reach")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +98,7 @@ class Reading(YamlReader):
         groups = dict(self._groups(entries))
         allow = tuple(rule for node in self._list(entries, "allow") for rule in self._rule(node))
         tests = tuple(test for node in self._list(entries, "tests") for test in self._test(node))
-        self._check_circles(groups)
+        self._check_cycles(groups)
         found = (VERSION.fullmatch(line) for line in BREAK.split(self._text))
         version = next((int(each[1]) for each in found if each is not None), None)
         return Rules(allow, groups, tests, version, self._lines)
@@ -121,7 +122,7 @@ class Reading(YamlReader):
     def _rule(self, node: Node) -> Iterator[Rule]:
         """Yields nothing if anything is wrong. Without the part that is wrong, the rule would allow more."""
         before = len(self.mistakes)
-        entries = self._known(node, "allow", _OF_A_RULE)
+        entries = self._known(node, "allow", _RULE_KEYS)
         line = line_of(node)
         if not entries:
             self.wrong(line, "allow", "has a rule without a field", "from, to or ports; `from: all` allows everything")
@@ -140,14 +141,14 @@ class Reading(YamlReader):
             yield Rule(line, last, sources, destinations, services)
 
     def _test(self, node: Node) -> Iterator[Test]:
-        entries = self._known(node, "tests", _OF_A_TEST)
+        entries = self._known(node, "tests", _TEST_KEYS)
         line = line_of(node)
         missing = [name for name in ("from", "to", "reach") if name not in entries]
         if missing and entries:
             self.wrong(
                 line, "tests", f"has a test without {missing[0]}", "{from: ada, to: web-1, port: 22, reach: yes}"
             )
-        ends = [name for key in ("from", "to") for name in self._one(entries, key, _WHO, self._name(line))]
+        ends = [name for key in ("from", "to") for name in self._one(entries, key, _NAMES, self._name(line))]
         ports = list(self._one(entries, "port", _PORTS, read_service))
         reach = list(self._one(entries, "reach", "yes or no", truth))
         if len(ends) == 2 and reach:
@@ -155,32 +156,32 @@ class Reading(YamlReader):
             assert isinstance(services, tuple)
             yield Test(line, str(ends[0]), str(ends[1]), services, reach[0] is True)
 
-    def _check_circles(self, groups: dict[str, tuple[str, ...]]) -> None:
+    def _check_cycles(self, groups: dict[str, tuple[str, ...]]) -> None:
         """Report groups that contain themselves, or too many others inside each other, and leave these out."""
         done: set[str] = set()
 
-        def look(name: str, above: tuple[str, ...]) -> None:
-            if name in above or len(above) > DEEPEST:
+        def visit(name: str, above: tuple[str, ...]) -> None:
+            if name in above or len(above) > MAX_DEPTH:
                 what = "contains itself" if name in above else f"is inside {len(above)} other groups"
                 self.wrong(self._lines[name], f"groups.{name}", what, "groups that end in members")
                 groups[name] = ()
             elif name in groups and name not in done:
                 for inner in groups[name]:
-                    look(inner, (*above, name))
+                    visit(inner, (*above, name))
                 done.add(name)
 
         for name in list(groups):
-            look(name, ())
+            visit(name, ())
 
-    # Parts that occur in several places.
+    # Values.
 
-    def _known(self, node: Node, place: str, keys: tuple[str, ...]) -> Entries:
+    def _known(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         """The entries of a mapping that may have only these keys."""
-        entries = self._entries(node, place, f"a mapping with {', '.join(keys)}")
+        entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
         for name in entries.keys() - set(keys):
             near = get_close_matches(name.lower()[:40], keys, 1)
             expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
-            self.wrong(entries.pop(name)[0], place, f"has the unknown key {plain(name)}", expected)
+            self.wrong(entries.pop(name)[0], where, f"has the unknown key {plain(name)}", expected)
         return entries
 
     def _list(self, entries: Entries, name: str) -> list[Node]:
@@ -204,12 +205,12 @@ class Reading(YamlReader):
                 assert isinstance(found, tuple)
                 yield from found
 
-    def _names(self, node: Node, place: str) -> tuple[str, ...]:
-        """Everybody in a list, or a single one."""
+    def _names(self, node: Node, where: str) -> tuple[str, ...]:
+        """The names in a list, or a single name."""
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
-            self.wrong(line_of(node), place, "is an empty list", _WHO)
-        found = (name for one in nodes for name in self._value(one, place, _WHO, self._name(line_of(one))))
+            self.wrong(line_of(node), where, "is an empty list", _NAMES)
+        found = (name for one in nodes for name in self._value(one, where, _NAMES, self._name(line_of(one))))
         return tuple(dict.fromkeys(map(str, found)))
 
     def _one(self, entries: Entries, name: str, expected: str, check: Callable[[str], object]) -> Iterator[object]:
@@ -220,25 +221,26 @@ class Reading(YamlReader):
         """Makes a function that reads a name, and notes its first line."""
 
         def check(text: str | None) -> str:
-            name = usual_name(text or "")
+            name = canonical_name(text or "")
             self._lines.setdefault(name, line)
             return name
 
         return check
 
 
-def usual_name(text: str) -> str:
-    """A name as rules use it, in its one form. Raises `ValueError`."""
-    said = text.strip()
-    if "," in said:
-        raise ValueError(f"is a list without brackets (did you mean [{said}]?)")
-    if re.match(r"[0-9a-fA-F.:]+(/|$)", said) and ("/" in said or ":" in said or said.count(".") == 3):
+@lru_cache(maxsize=4096)
+def canonical_name(text: str) -> str:
+    """The one form of a name that signed rules use. Raises `ValueError`."""
+    name = text.strip()
+    if "," in name:
+        raise ValueError(f"is a list without brackets (did you mean [{name}]?)")
+    if re.match(r"[0-9a-fA-F.:]+(/|$)", name) and ("/" in name or ":" in name or name.count(".") == 3):
         try:
-            return str(ip_network(said))
+            return str(ip_network(name))
         except ValueError as error:
             raise ValueError(f"is no network: {error}") from error
-    kind = next((kind for kind in KINDS if said.lower().startswith(kind)), "")
-    rest = said[len(kind) :]
+    kind = next((kind for kind in PREFIXES if name.lower().startswith(kind)), "")
+    rest = name[len(kind) :]
     if not kind and "." in rest:
         # A phone can be called by the name of its peer, too.
         return ".".join(map(label, rest.split(".", 1)))

@@ -13,7 +13,7 @@ from smeg.notation import shown
 LAST_PORT = 65535
 Protocol = Literal["icmp", "tcp", "udp"]
 _NUMBERS = re.compile(r"([0-9]{1,5})(?: ?- ?([0-9]{1,5}))?(?:/(tcp|udp))?")
-_OTHER_WAY = re.compile(r"(tcp|udp)[ :/]([0-9]{1,5}(?:-[0-9]{1,5})?)")
+_PROTOCOL_FIRST = re.compile(r"(tcp|udp)[ :/]([0-9]{1,5}(?:-[0-9]{1,5})?)")
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -24,16 +24,18 @@ class Service:
     first: int = 0
     last: int = LAST_PORT
 
+    @property
+    def ports(self) -> str:
+        return str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
+
     def __str__(self) -> str:
-        if self.first == 0 and self.last == LAST_PORT:
-            return self.protocol
-        ports = str(self.first) if self.first == self.last else f"{self.first}-{self.last}"
-        return f"{ports}/{self.protocol}"
+        return self.protocol if (self.first, self.last) == (0, LAST_PORT) else f"{self.ports}/{self.protocol}"
 
 
 Services = tuple[Service, ...]
 """Sorted, without overlaps."""
-EVERYTHING: Services = (Service("icmp"), Service("tcp"), Service("udp"))
+ICMP = Service("icmp")
+EVERYTHING: Services = (ICMP, Service("tcp"), Service("udp"))
 """In rules, this also allows all other protocols."""
 
 _PORTS: dict[str, str] = {
@@ -49,14 +51,14 @@ _NAMES = {ports: name for name, ports in _PORTS.items()}
 
 def read_service(text: str) -> Services:
     """Raises `ValueError`."""
-    said = text.strip().lower()
-    if said in ("icmp", "ping"):
-        return (Service("icmp"),)
-    if said in ("tcp", "udp"):
-        return (Service("tcp" if said == "tcp" else "udp"),)
-    found = _NUMBERS.fullmatch(_PORTS.get(said, said))
+    word = text.strip().lower()
+    if word in ("icmp", "ping"):
+        return (ICMP,)
+    if word in ("tcp", "udp"):
+        return (Service("tcp" if word == "tcp" else "udp"),)
+    found = _NUMBERS.fullmatch(_PORTS.get(word, word))
     if found is None:
-        raise ValueError(f"is {shown(text)}{_meant(said)}")
+        raise ValueError(f"is {shown(text)}{_suggestion(word)}")
     first = int(found[1])
     last = int(found[2] or first)
     if not 0 < first <= last <= LAST_PORT:
@@ -65,11 +67,15 @@ def read_service(text: str) -> Services:
     return tuple(Service(protocol, first, last) for protocol in protocols if found[3] in (None, protocol))
 
 
-def _meant(said: str) -> str:
-    if found := _OTHER_WAY.fullmatch(said):
+def _suggestion(word: str) -> str:
+    if found := _PROTOCOL_FIRST.fullmatch(word):
         return f" (did you mean {found[2]}/{found[1]}?)"
-    near = get_close_matches(said[:40], (*_PORTS, "icmp"), 1)
+    near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1)
     return f" (did you mean {near[0]}?)" if near else ""
+
+
+def overlap(one: Service, other: Service) -> bool:
+    return one.protocol == other.protocol and one.first <= other.last and other.first <= one.last
 
 
 def united(services: Iterable[Service]) -> Services:
@@ -88,12 +94,12 @@ def without(services: Services, others: Services) -> Services:
     """The services that are not among the others."""
     left = list(services)
     for other in others:
-        left = [rest for service in left for rest in _cut(service, other)]
+        left = [rest for service in left for rest in _subtract(service, other)]
     return tuple(left)
 
 
-def _cut(service: Service, other: Service) -> Iterable[Service]:
-    if service.protocol != other.protocol or other.last < service.first or service.last < other.first:
+def _subtract(service: Service, other: Service) -> Iterable[Service]:
+    if not overlap(service, other):
         return [service]
     rest = [(service.first, other.first - 1), (other.last + 1, service.last)]
     return [Service(service.protocol, first, last) for first, last in rest if first <= last]

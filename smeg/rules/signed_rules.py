@@ -18,11 +18,11 @@ from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING
 from smeg.rules.access import Access, Names
-from smeg.rules.places import Place, as_network, with_named
+from smeg.rules.entities import Entity, Network, as_network, with_named_networks
 from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
 
-_LARGEST = 8 * MAX_TEXT
-"""bytes of the unpacked value."""
+_MAX_UNPACKED = 8 * MAX_TEXT
+"""bytes."""
 
 
 @dataclass(frozen=True)
@@ -46,21 +46,17 @@ class SignedRules:
         text = "\n".join(lines).rstrip("\n")
         return replace(self, text=f"{text}\n# version: {version}\n")
 
-    def says_the_same(self, other: SignedRules) -> bool:
-        """Whether both are equal but for the version."""
+    def equals_but_for_version(self, other: SignedRules) -> bool:
         return self.numbered(0) == other.numbered(0)
 
-    def networks(self) -> list[str]:
-        """The networks that the rules name, also by the name of a mesh."""
-        if self.rules is None:
-            return []
-        used = [name for rule in self.rules.allow for name in (*rule.sources, *rule.destinations)]
-        used += [name for group in self.rules.groups.values() for name in group]
-        used += [name for test in self.rules.tests for name in (test.source, test.destination)]
-        return [each for name in used for each in self.names.get(name, (name,)) if as_network(each) is not None]
+    def networks(self) -> dict[Network, str]:
+        """The networks in the rules, each with its name there: a prefix, or `mesh:NAME`."""
+        names = self.rules.lines if self.rules is not None else ()
+        found = ((as_network(each), name) for name in names for each in self.names.get(name, (name,)))
+        return {network: name for network, name in found if network is not None}
 
-    def access(self, places: Sequence[Place]) -> Access:
-        return Access(self.rules, self.names, with_named(places, self.networks()))
+    def access(self, entities: Sequence[Entity]) -> Access:
+        return Access(self.rules, self.names, with_named_networks(entities, self.networks()))
 
 
 NO_RULES = SignedRules(None)
@@ -70,8 +66,8 @@ def pack(signed: SignedRules) -> bytes:
     """The value of the setting. Raises `LocalError` (`rules-too-long`)."""
     if signed.text is None:
         return b""
-    said = {"text": signed.text, "names": signed.names, "until": signed.until}
-    value = zlib.compress(orjson.dumps(said), 9)
+    content = {"text": signed.text, "names": signed.names, "until": signed.until}
+    value = zlib.compress(orjson.dumps(content), 9)
     if len(value) > LONGEST:
         message = f"the rules take {len(value)} bytes, and {LONGEST} fit"
         raise LocalError("rules-too-long", message, "name members by tags instead of one by one")
@@ -84,7 +80,7 @@ def unpack(value: bytes) -> SignedRules:
     if not value:
         return NO_RULES
     try:
-        match orjson.loads(zlib.decompressobj().decompress(value, _LARGEST)):
+        match orjson.loads(zlib.decompressobj().decompress(value, _MAX_UNPACKED)):
             case {"text": str(text), "names": dict(names), "until": int(until)}:
                 return SignedRules(text, {name: tuple(map(str, ids)) for name, ids in names.items()}, until)
     except (zlib.error, TypeError) as error:

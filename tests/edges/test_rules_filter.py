@@ -11,7 +11,7 @@ from scenarios.real.hosts import Host
 from smeg.edges.wireguard.rules_filter import replacing, rules_filter
 from smeg.rules.enforcement import targets
 from tests.nodes import make_world, wait_for
-from tests.rules.places import ADA, BO, CY, MESH, PLACES, WEB, key
+from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
 from tests.rules.test_access import GROUPS, MEANT, SERVICES, allows, signed
 
 SERVER = """
@@ -62,9 +62,9 @@ def some_rules(random: Random) -> list[dict[str, list[str]]]:
 def test_packets_pass_as_a_simple_model_says() -> None:
     with make_world() as world:
         client, server = world.host("client"), world.host("server")
-        for host, places in ((client, (ADA, BO, CY)), (server, (WEB,))):
-            for place in places:
-                host.run(["ip", "address", "add", f"{place.networks[0].network_address}/64", "dev", "eth0", "nodad"])
+        for host, entities in ((client, (ADA, BO, CY)), (server, (WEB,))):
+            for entity in entities:
+                host.run(["ip", "address", "add", f"{entity.networks[0].network_address}/64", "dev", "eth0", "nodad"])
         # The kernel answers only a few refused packets a second, and this test sends many at once.
         server.run(["sysctl", "-qw", "net.ipv6.icmp.ratelimit=0"])
         server.start([sys.executable, "-c", SERVER])
@@ -80,10 +80,10 @@ def test_packets_pass_as_a_simple_model_says() -> None:
             assert json.loads(done.stdout) == wanted, rules
 
 
-def address(place: object) -> str:
-    return str(place.networks[0].network_address)
+def address(entity: object) -> str:
+    return str(entity.networks[0].network_address)
 
 
 def load(host: Host, rules: list[dict[str, list[str]]]) -> None:
-    wanted = rules_filter("eth0", targets(signed(rules).access(PLACES), key("web"), [MESH]), 0)
+    wanted = rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0)
     host.run(["nft", "-f", "-"], input=replacing("eth0", wanted))

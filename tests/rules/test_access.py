@@ -10,24 +10,27 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.rules.access import numbers
+from smeg.rules.access import indexes
 from smeg.rules.differences import differences
 from smeg.rules.enforcement import Target, targets
+from smeg.rules.entities import Entity, Kind
 from smeg.rules.naming import check
-from smeg.rules.places import Kind, Place
 from smeg.rules.reading import read
 from smeg.rules.services import EVERYTHING, Service
 from smeg.rules.signed_rules import SignedRules, pack, unpack
 from tests.builders import QUICK
-from tests.rules.places import ADA, BO, CY, MESH, OFFICE, PHONE, PLACES, SHARED, WEB, key
+from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
 
 GROUPS = {"team": ["ada", "bo"], "both": ["team", "cy"]}
 MEANT = {
     "ada": [ADA], "bo": [BO], "cy": [CY], "web": [WEB], "phone": [PHONE], "tag:server": [WEB], "team": [ADA, BO],
-    "both": [ADA, BO, CY], "site:office": [SHARED], str(OFFICE): [SHARED], "all": [*PLACES[:-1]],
-    "internet": [PLACES[-1]],
+    "both": [ADA, BO, CY], "site:office": [SHARED], str(OFFICE): [SHARED], "all": [*ENTITIES[:-1]],
+    "internet": [ENTITIES[-1]],
 }  # fmt: skip
-SERVICES = {"22/tcp": ("tcp", 22, 22), "20-30": ("", 20, 30), "53/udp": ("udp", 53, 53), "icmp": ("icmp", 0, 0)}
+SERVICES = {
+    "22/tcp": ("tcp", 22, 22), "20-30": ("", 20, 30), "25-90/tcp": ("tcp", 25, 90), "udp": ("udp", 1, 65535),
+    "53/udp": ("udp", 53, 53), "icmp": ("icmp", 0, 0),
+}  # fmt: skip
 ENDS = st.lists(st.sampled_from([name for name in MEANT if name != "internet"]), min_size=1, max_size=2)
 RULES = st.lists(
     st.fixed_dictionaries(
@@ -40,12 +43,12 @@ PACKETS = [("tcp", 22), ("tcp", 25), ("tcp", 80), ("udp", 25), ("udp", 53), ("ic
 
 
 def signed(rules: object) -> SignedRules:
-    found = check(json.dumps({"groups": GROUPS, "allow": rules}), PLACES, {})
+    found = check(json.dumps({"groups": GROUPS, "allow": rules}), ENTITIES, {})
     assert not found.mistakes
     return found.signed
 
 
-def allows(rules: list[dict[str, list[str]]], source: Place, to: Place, protocol: str, port: int) -> bool:
+def allows(rules: list[dict[str, list[str]]], source: Entity, to: Entity, protocol: str, port: int) -> bool:
     """The simple model: whether a rule names both ends and the port."""
     return any(
         any(source in MEANT[name] for name in rule["from"])
@@ -60,59 +63,66 @@ def is_among(service: tuple[str, int, int], protocol: str, port: int) -> bool:
     return kind in (protocol, "" if port else protocol) and first <= port <= last
 
 
-def lets_in(target: Target, source: Place, protocol: str, port: int) -> bool:
+def lets_in(target: Target, source: Entity, protocol: str, port: int) -> bool:
     """Whether a target accepts a packet from the first address of a source."""
-    address = source.networks[0]
-    if any(address.subnet_of(each) for each in target.everything if each.version == address.version):
-        return True
-    if protocol == "icmp":
-        return any(address.subnet_of(each) for each in target.icmp if each.version == address.version)
-    return any(
-        address.version == each.version and address.subnet_of(each) and any(first <= port <= last for first, last in to)
-        for name in ("both", protocol)
-        for each, to in target.ports.get(name, {}).items()
-    )
+    return target.allows(source.networks[0], Service(protocol, port, port))
 
 
 @QUICK
 @given(RULES)
 def test_a_node_lets_in_what_a_simple_model_allows(rules):
-    access = signed(rules).access(PLACES)
+    access = signed(rules).access(ENTITIES)
     own = {target.networks[:1]: target for target in targets(access, key("web"), [MESH])}
-    for to, source in product((WEB, PHONE, SHARED, PLACES[-1]), (ADA, CY, WEB, PHONE)):
+    for to, source in product((WEB, PHONE, SHARED, ENTITIES[-1]), (ADA, CY, WEB, PHONE)):
         for protocol, port in PACKETS:
             wanted = allows(rules, source, to, protocol, port)
             asks_its_peer_for_names = source is PHONE and to is WEB and port == 53
             assert lets_in(own[to.networks[:1]], source, protocol, port) == (wanted or asks_its_peer_for_names)
             service = Service(protocol, port, port) if protocol != "icmp" else Service("icmp")
-            ends = PLACES.index(source), PLACES.index(to)
+            ends = ENTITIES.index(source), ENTITIES.index(to)
             assert (access.allowing(*ends, (service,)) is not None) == wanted
 
 
 @QUICK
 @given(RULES, RULES)
 def test_differences_are_told_exactly_if_anything_changes(before, after):
-    hosts = [place for place in PLACES if place.kind in (Kind.MEMBER, Kind.PHONE)]
-    pairs = [(source, to) for source, to in product(hosts, PLACES) if source is not to]
+    hosts = [entity for entity in ENTITIES if entity.kind in (Kind.MEMBER, Kind.PHONE)]
+    pairs = [(source, to) for source, to in product(hosts, ENTITIES) if source is not to]
     changes = any(
         allows(before, *pair, *packet) != allows(after, *pair, *packet) for pair, packet in product(pairs, PACKETS)
     )
-    found = differences(signed(before), signed(after), PLACES)
+    found = differences(signed(before), signed(after), ENTITIES)
     assert bool(found) >= changes
-    assert not differences(signed(after), signed(after), PLACES)
+    assert not differences(signed(after), signed(after), ENTITIES)
 
 
 def test_who_gains_and_who_loses_is_said_in_words():
     after = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp"]}])
-    said = [str(change) for change in differences(None, after, PLACES)]
+    said = [str(change) for change in differences(None, after, ENTITIES)]
     assert "lost by cy, phone and web: everything but ssh on web" in said
     more = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp", "icmp"]}])
-    assert [str(change) for change in differences(after, more, PLACES)] == ["gained by cy, phone and web: icmp on web"]
+    changes = differences(after, more, ENTITIES)
+    assert [str(change) for change in changes] == ["gained by cy, phone and web: icmp on web"]
+
+
+def test_another_mesh_is_named_when_it_gains_or_loses():
+    before = check("allow: [{from: mesh:work, to: web}]", ENTITIES, {"a" * 32: "work"}).signed
+    after = check("allow: [{from: 2001:db8::/32, to: ada}]", ENTITIES, {}).signed
+    assert [str(change) for change in differences(before, after, ENTITIES)] == [
+        "gained by 2001:db8::/32: everything on ada",
+        "lost by mesh:work: everything on web",
+    ]
+
+
+def test_all_is_the_network_of_the_mesh_and_not_a_list_of_its_members():
+    access = signed([{"from": ["ada"]}, {"from": ["all"], "ports": ["22/tcp"]}]).access(ENTITIES)
+    own = next(target for target in targets(access, key("cy"), [MESH]) if target.is_self)
+    assert own.services == {Service("tcp", 22, 22): {MESH}}
 
 
 def test_a_part_of_a_shared_network_has_rules_of_its_own():
     printer = ip_network("192.168.1.20")
-    access = signed([{"from": ["ada"], "to": [str(OFFICE)]}, {"from": ["cy"], "to": ["192.168.1.20"]}]).access(PLACES)
+    access = signed([{"from": ["ada"], "to": [str(OFFICE)]}, {"from": ["cy"], "to": ["192.168.1.20"]}]).access(ENTITIES)
     first, *others = (target for target in targets(access, key("web"), [MESH]) if not target.is_self)
     assert first.networks == (printer, ip_network("10.77.129.20"))
     assert lets_in(first, ADA, "tcp", 631)
@@ -125,7 +135,7 @@ def test_a_part_of_a_shared_network_has_rules_of_its_own():
 def test_the_order_of_rules_does_not_matter_for_parts_of_a_network():
     rules = [{"from": ["ada"], "to": ["192.168.1.20"]}, {"from": ["cy"], "to": ["192.168.1.16/28"]}]
     for some in (rules, rules[::-1]):
-        access = signed(some).access(PLACES)
+        access = signed(some).access(ENTITIES)
         found = {target.networks[0]: target for target in targets(access, key("web"), [MESH]) if target.networks}
         assert lets_in(found[ip_network("192.168.1.20")], CY, "tcp", 80)
         assert lets_in(found[ip_network("192.168.1.16/28")], CY, "tcp", 80)
@@ -134,23 +144,23 @@ def test_the_order_of_rules_does_not_matter_for_parts_of_a_network():
 
 def test_a_wide_network_stands_for_the_networks_in_it_and_not_for_members():
     addresses = ip_network("fd53::8"), ip_network("10.77.0.8")
-    dan = Place(Kind.MEMBER, "dan-id", "dan", addresses, frozenset([key("dan")]))
-    access = signed([{"from": ["ada"], "to": ["10.0.0.0/8"]}]).access((*PLACES, dan))
-    assert {access.places[at].name for at in numbers(access.bits("10.0.0.0/8"))} == {"10.0.0.0/8"}
+    dan = Entity(Kind.MEMBER, "dan-id", "dan", addresses, frozenset([key("dan")]))
+    access = signed([{"from": ["ada"], "to": ["10.0.0.0/8"]}]).access((*ENTITIES, dan))
+    assert {access.entities[at].name for at in indexes(access.bitmap("10.0.0.0/8"))} == {"10.0.0.0/8"}
 
 
 def test_a_member_that_takes_another_name_gains_nothing():
     rules = signed([{"from": ["ada"], "to": ["web"]}])
-    thief = Place(Kind.MEMBER, "thief-id", "ada", (ip_network("fd53::9"),), frozenset([key("thief")]))
-    access = rules.access((*PLACES[1:], thief))
-    assert not access.bits("ada")
+    thief = Entity(Kind.MEMBER, "thief-id", "ada", (ip_network("fd53::9"),), frozenset([key("thief")]))
+    access = rules.access((*ENTITIES[1:], thief))
+    assert not access.bitmap("ada")
 
 
 def test_whoever_has_a_name_of_the_present_rules_is_named_before_it_gets_rights():
     present = signed([{"from": ["ada"], "to": ["web"]}])
-    other = Place(Kind.MEMBER, "other-id", "ada", (ip_network("fd53::9"),), frozenset([key("other")]))
-    assert check("allow: [{from: ada}]", (*PLACES[1:], other), {}, present).moved == ("ada",)
-    assert check("allow: [{from: bo}]", PLACES, {}, present).moved == ()
+    other = Entity(Kind.MEMBER, "other-id", "ada", (ip_network("fd53::9"),), frozenset([key("other")]))
+    assert check("allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present).moved == ("ada",)
+    assert check("allow: [{from: bo}]", ENTITIES, {}, present).moved == ()
 
 
 @pytest.mark.parametrize(
@@ -171,4 +181,4 @@ def test_a_text_means_the_same_after_it_has_got_its_version(text: str):
 def test_signed_rules_are_read_as_they_were_written():
     rules = signed([{"from": ["ada"], "to": ["web"]}])
     assert unpack(pack(rules)) == rules
-    assert unpack(pack(rules)).says_the_same(rules.numbered(7))
+    assert unpack(pack(rules)).equals_but_for_version(rules.numbered(7))

@@ -7,11 +7,11 @@ import pytest
 from smeg.rules.naming import check
 from smeg.rules.reading import read
 from smeg.rules.services import EVERYTHING, Service, listed, read_service, united, without
-from tests.rules.places import PLACES
+from tests.rules.entities import ENTITIES
 
 
 def mistakes(text: str) -> list[tuple[int, str]]:
-    return check(text, PLACES, {"a" * 32: "work"}).mistakes
+    return check(text, ENTITIES, {"a" * 32: "work"}).mistakes
 
 
 @pytest.mark.parametrize(
@@ -28,6 +28,7 @@ def mistakes(text: str) -> list[tuple[int, str]]:
         ("allow:\n  - {from: server}", 2, "did you mean tag:server?"),
         ("allow:\n  - {from: internet}", 2, "nobody there reaches a mesh"),
         ("allow:\n  - {from: 192.168.1.5/24}", 2, "is no network"),
+        ("allow:\n  - {from: fd00::/8}", 2, "contains members"),
         ("allow:\n  - {from: mesh:home}", 2, "smeg-cli list-meshes"),
         ("allow: []\ngroups: {a: b, b: a}", 2, "contains itself"),
         ("allow: " + 3000 * "[", 1, "nested too deeply"),

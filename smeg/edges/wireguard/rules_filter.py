@@ -3,18 +3,23 @@
 Every packet of a connection is tested, in both directions, by the addresses and the port with which the connection
 began (`ct original`). So open connections end as soon as they are no longer allowed. The table only ever refuses: what
 it accepts, other tables can still refuse.
+
+The destination selects a chain `toN`. There a map of ports selects a chain `fromN`, which looks the source up in a set.
+So the time for a packet does not grow with the number of rules or members, and each group of sources is stored once.
 """
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from smeg.edges.system.address_guard import MESHES
 from smeg.edges.system.filter_table import table_name
 from smeg.edges.system.pings import IDENTIFIER
-from smeg.rules.enforcement import Ports, Target
-from smeg.rules.places import Network
+from smeg.rules.enforcement import Sources, Target
+from smeg.rules.entities import Network
+from smeg.rules.services import ICMP, Service
 
 _FAMILIES = {4: "ip", 6: "ip6"}
 Sets = Mapping[str, frozenset[str]]
@@ -29,7 +34,7 @@ class RulesFilter:
     sets: Sets = field(default_factory=dict)
 
     def __str__(self) -> str:
-        return "".join(f"  {set_text(name, elements)}\n" for name, elements in self.sets.items()) + self.chains
+        return "".join(f"  {_set(name, elements)}\n" for name, elements in self.sets.items()) + self.chains
 
 
 def table_of(interface: str) -> str:
@@ -47,8 +52,10 @@ def replacing(interface: str, wanted: RulesFilter) -> str:
     return f"{removing(interface)}table {table_of(interface)} {{\n{wanted}}}\n"
 
 
-def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str:
-    """Input for `nft` that changes only the elements that differ. Both must have the same chains and sets."""
+def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str | None:
+    """Input for `nft` that changes only the elements that differ. None if the chains differ, too."""
+    if before.chains != after.chains:
+        return None
     lines = [
         f"{verb} element {table_of(interface)} {name} {{ {', '.join(sorted(changed))} }}\n"
         for name, elements in after.sets.items()
@@ -58,12 +65,9 @@ def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str:
     return "".join(lines)
 
 
-def set_text(name: str, elements: Collection[str]) -> str:
+def _set(name: str, elements: Collection[str]) -> str:
     kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"
-    kind += " . inet_service" if name.startswith(("both", "tcp", "udp")) else ""
-    kind += "; flags interval" if "range" in name else ""
-    listed = f"elements = {{ {', '.join(sorted(elements))} }}; " if elements else ""
-    return f"set {name} {{ type {kind}; {listed}}}"
+    return f"set {name} {{ type {kind}; elements = {{ {', '.join(sorted(elements))} }}; }}"
 
 
 def open_filter(interface: str) -> RulesFilter:
@@ -78,14 +82,14 @@ def closed_filter(interface: str) -> RulesFilter:
 
 
 def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) -> RulesFilter:
-    """Enforces the rules for these places, of which the last is the internet."""
-    sets: dict[str, frozenset[str]] = {}
+    """Enforces the rules for these targets, of which the last is the internet."""
+    sources = _SourceChains()
     chains, towards = [], []
     own = ""
     for number, target in enumerate(targets):
         name = f"to{number}"
         own = name if target.is_self else own
-        chains.append(_chain(name, [*_allowed(target, number, sets), "goto refused"]))
+        chains.append(_chain(name, [*_allowed(target, sources), "goto refused"]))
         towards += [f"ct original {_FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
     internet = f"to{len(chains) - 1}"
     always = ["ct state vmap { invalid : drop, related : accept }", "meta l4proto ipv6-icmp jump measuring"]
@@ -117,6 +121,7 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
                 "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
                 _chain("refused", refused),
                 _chain("measuring", measuring),
+                *sources.chains,
                 *chains,
                 _chain("towards", [*always, *towards]),
                 _base("arriving", "input", arriving),
@@ -124,63 +129,65 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
                 _base("passing", "forward", passing),
             ]
         ),
-        sets,
+        sources.sets,
     )
 
 
-def _allowed(target: Target, number: int, sets: dict[str, frozenset[str]]) -> Iterator[str]:
-    """The rules that accept packets to a target. Single addresses are in sets, and networks have rules of their own."""
-    for name, protocol, sources in (
-        ("all", "", target.everything),
-        ("icmp", "meta l4proto { icmp, ipv6-icmp } ", target.icmp),
-    ):
-        hosts, networks = _hosts(sources)
-        for version, found in _by_version((host, str(host.network_address)) for host in hosts):
-            place = f"{name}{number}v{version}"
-            sets[place] = found
-            yield f"{protocol}ct original {_FAMILIES[version]} saddr @{place} accept"
-        yield from (f"{protocol}ct original {_FAMILIES[each.version]} saddr {each} accept" for each in networks)
-    for ports, allowed in target.ports.items():
-        protocol = "{ tcp, udp }" if ports == "both" else ports
-        hosts, networks = _hosts(allowed)
-        # The kernel finds single ports faster than ranges.
-        for name, is_range in ((ports, False), (f"{ports}range", True)):
-            elements = (
-                (host, f"{host.network_address} . {each}")
-                for host in hosts
-                for each in _ranges(allowed[host], is_range)
-            )
-            for version, found in _by_version(elements):
-                place = f"{name}{number}v{version}"
-                sets[place] = found
-                key = f"ct original {_FAMILIES[version]} saddr . ct original proto-dst"
-                yield f"meta l4proto {protocol} {key} @{place} accept"
-        for each in networks:
-            listed = ", ".join((*_ranges(allowed[each], False), *_ranges(allowed[each], True)))
-            source = f"ct original {_FAMILIES[each.version]} saddr {each}"
-            yield f"meta l4proto {protocol} {source} ct original proto-dst {{ {listed} }} accept"
+class _SourceChains:
+    """One chain for each distinct group of sources, which accepts their packets."""
+
+    def __init__(self) -> None:
+        self.chains: list[str] = []
+        self.sets: dict[str, frozenset[str]] = {}
+        self._names: dict[Sources, str] = {}
+
+    def jump(self, sources: Sources) -> str:
+        """The verdict that jumps to the chain for these sources."""
+        if sources not in self._names:
+            name = self._names[sources] = f"from{len(self._names)}"
+            self.chains.append(_chain(name, self._accepting(name, sources)))
+        return f"jump {self._names[sources]}"
+
+    def _accepting(self, chain: str, sources: Sources) -> Iterator[str]:
+        """Single addresses are in hash sets. Networks have rules of their own."""
+        for version, family in _FAMILIES.items():
+            own = [each for each in sources if each.version == version]
+            matches = sorted(str(each) for each in own if each.prefixlen < each.max_prefixlen)
+            if hosts := frozenset(_address(each) for each in own if each.prefixlen == each.max_prefixlen):
+                self.sets[f"{chain}v{version}"] = hosts
+                matches.append(f"@{chain}v{version}")
+            yield from (f"ct original {family} saddr {match} accept" for match in matches)
 
 
-def _hosts(networks: Iterable[Network]) -> tuple[list[Network], list[Network]]:
-    """The single addresses, and the other networks in order."""
-    hosts: list[Network] = []
-    others: list[Network] = []
-    for each in networks:
-        (hosts if each.prefixlen == each.max_prefixlen else others).append(each)
-    return hosts, sorted(others, key=str)
+def _address(host: Network) -> str:
+    """The same as `str(host.network_address)`, but much faster."""
+    return socket.inet_ntop(socket.AF_INET if host.version == 4 else socket.AF_INET6, host.network_address.packed)
 
 
-def _by_version(elements: Iterable[tuple[Network, str]]) -> Iterator[tuple[int, frozenset[str]]]:
-    """The elements for each version of IP that has any."""
-    found: dict[int, set[str]] = {4: set(), 6: set()}
-    for network, text in elements:
-        found[network.version].add(text)
-    return ((version, frozenset(texts)) for version, texts in found.items() if texts)
+def _allowed(target: Target, sources: _SourceChains) -> Iterator[str]:
+    """The rules that accept packets to a target."""
+    if target.everything:
+        yield sources.jump(target.everything)
+    if ICMP in target.services:
+        yield f"meta l4proto {{ icmp, ipv6-icmp }} {sources.jump(target.services[ICMP])}"
+    for protocol in ("tcp", "udp"):
+        for layer in _layers([service for service in target.services if service.protocol == protocol]):
+            verdicts = ", ".join(f"{each.ports} : {sources.jump(target.services[each])}" for each in layer)
+            yield f"meta l4proto {protocol} ct original proto-dst vmap {{ {verdicts} }}"
 
 
-def _ranges(ports: Ports, several: bool) -> list[str]:
-    """The ranges with several ports, or those with one."""
-    return [f"{first}-{last}" if several else str(first) for first, last in ports if (first < last) == several]
+def _layers(services: Collection[Service]) -> list[list[Service]]:
+    """Divide sorted services into lists without overlaps, which nftables refuses in a map. Single ports get a list of
+    their own, because the kernel finds them faster than ranges."""
+    single = [service for service in services if service.first == service.last]
+    layers: list[list[Service]] = []
+    for service in (each for each in services if each.first < each.last):
+        layer = next((layer for layer in layers if layer[-1].last < service.first), None)
+        if layer is None:
+            layers.append([service])
+        else:
+            layer.append(service)
+    return [single, *layers] if single else layers
 
 
 def _base(name: str, hook: str, rules: Iterable[str]) -> str:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from ipaddress import ip_network
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.places import THE_INTERNET, Kind, Place
+from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 
 MESH = ip_network("fd53::/64")
 OFFICE, RANGE = ip_network("192.168.1.0/24"), ip_network("10.77.129.0/24")
@@ -16,14 +16,14 @@ def key(name: str) -> NodeKey:
     return NodeKey(name.encode().ljust(32))
 
 
-def member(name: str, number: int, *tags: str) -> Place:
+def member(name: str, number: int, *tags: str) -> Entity:
     address = ip_network(f"fd53::{number:x}")
-    return Place(Kind.MEMBER, f"{name}-id", name, (address,), frozenset([key(name)]), tags=frozenset(tags))
+    return Entity(Kind.MEMBER, f"{name}-id", name, (address,), frozenset([key(name)]), tags=frozenset(tags))
 
 
 ADA, BO, CY = (member(name, number) for number, name in enumerate(("ada", "bo", "cy"), 1))
 WEB = member("web", 4, "server")
-PHONE = Place(Kind.PHONE, "phone-key", "phone", (ip_network("fd53::5"),), frozenset([key("web")]), "phone.web")
-SHARED = Place(Kind.NETWORK, str(OFFICE), str(OFFICE), (OFFICE, RANGE), frozenset([key("web")]), site="office")
-EXIT = replace(THE_INTERNET, via=frozenset([key("web")]))
-PLACES = (ADA, BO, CY, WEB, PHONE, SHARED, EXIT)
+PHONE = Entity(Kind.PHONE, "phone-key", "phone", (ip_network("fd53::5"),), frozenset([key("web")]), "phone.web")
+SHARED = Entity(Kind.NETWORK, str(OFFICE), str(OFFICE), (OFFICE, RANGE), frozenset([key("web")]), site="office")
+EXIT = replace(INTERNET_ENTITY, via=frozenset([key("web")]))
+ENTITIES = (ADA, BO, CY, WEB, PHONE, SHARED, EXIT)

@@ -1,4 +1,4 @@
-"""The places that rules are about: members, phones, networks behind members, other meshes, and the internet."""
+"""The entities that rules are about: members, phones, networks behind members, other meshes, and the internet."""
 
 from __future__ import annotations
 
@@ -22,8 +22,10 @@ from smeg.model.tags import tags_of_members
 from smeg.routing.advertisement_labels import advertised, networks_behind
 
 Network = IPv4Network | IPv6Network
-SHORT = 13
+ID_LENGTH = 13
 """characters of a node's id by which signed rules name it: 65 bits."""
+SHOWN = 4
+"""names in a list for people."""
 
 
 class Kind(Enum):
@@ -38,48 +40,48 @@ class Kind(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Entity:
     kind: Kind
     id: str
-    """Never changes, whatever name the owner gives it. For networks it is the same as the name."""
+    """Never changes, whatever name the owner gives it. For a network it is its prefix."""
     name: str
     networks: tuple[Network, ...] = ()
     """Its addresses."""
     via: frozenset[NodeKey] = frozenset()
-    """The member itself, or those through which others reach it."""
+    """The member itself, or the members through which others reach it."""
     alias: str = ""
     tags: frozenset[str] = frozenset()
     site: str = ""
 
     @property
-    def begins(self) -> bool:
-        """Whether connections to others can begin there. In shared IPv4 networks they cannot."""
+    def can_initiate(self) -> bool:
+        """Whether it can begin connections to others. Machines in shared IPv4 networks cannot."""
         return any(isinstance(network, IPv6Network) for network in self.networks)
 
     def is_called(self, name: str) -> bool:
-        """Whether a person may mean this place by `name`."""
-        begins = len(name) >= 4 and self.kind is Kind.MEMBER and self.id.startswith(name[:SHORT])
-        return name in (self.name, self.alias or self.name) or begins
+        """Whether a person may mean this entity by `name`."""
+        is_start_of_id = len(name) >= 4 and self.kind is Kind.MEMBER and self.id.startswith(name[:ID_LENGTH])
+        return name in (self.name, self.alias or self.name) or is_start_of_id
 
 
-THE_INTERNET = Place(Kind.INTERNET, "internet", "internet")
+INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 
 
-def known_places(
+def known_entities(
     mesh: str,
     members: Members,
     annexes: Mapping[NodeKey, Mapping[str, Annex]],
     evicts: Collection[Eviction],
     wall: int,
-) -> tuple[Place, ...]:
-    """All places of a mesh, and the internet. Equal documents give equal places on all nodes. `evicts` contain the
+) -> tuple[Entity, ...]:
+    """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes. `evicts` contain the
     settings that admins have signed."""
     tags = tags_of_members(members, newest(evicts))
     whole, numbers = ipv4.network_of(mesh, evicts).network, ipv4.numbers(members, annexes)
     found = [
-        Place(
+        Entity(
             Kind.MEMBER,
-            node_id(key)[:SHORT],
+            node_id(key)[:ID_LENGTH],
             member.record.name,
             (*_addresses(mesh, member, wall), *_ipv4(whole, numbers.get(key, 0))),
             frozenset((key,)),
@@ -91,10 +93,10 @@ def known_places(
     for address, (peer, client) in static_clients(mesh, members, annexes, wall).items():
         key, name = wireguard_text(client.wireguard), client.name
         alias = f"{name}.{members[peer].record.name}"
-        # Only its peer sees its IPv4 address. To others, it has that of the peer.
+        # Only the phone's peer sees this IPv4 address. Other members see the address of the peer instead.
         own = IPv6Network(address), IPv4Network(ipv4.device_address(mesh, client.wireguard))
-        found.append(Place(Kind.PHONE, key, name, own, frozenset((peer,)), alias))
-    return (*found, *_networks(whole, members, annexes), replace(THE_INTERNET, via=_exits(members, annexes)))
+        found.append(Entity(Kind.PHONE, key, name, own, frozenset((peer,)), alias))
+    return (*found, *_networks(whole, members, annexes), replace(INTERNET_ENTITY, via=_exits(members, annexes)))
 
 
 def _exits(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> frozenset[NodeKey]:
@@ -113,7 +115,7 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
     return (IPv4Network(mesh[number]),) if number else ()
 
 
-def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> Iterable[Place]:
+def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> Iterable[Entity]:
     """The networks behind members. Members that share one network at the same site replace each other."""
     shared = shares(members, annexes)
     ranges = holders(shared)
@@ -128,38 +130,47 @@ def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Map
             through.setdefault(("", (network,)), set()).add(node)
     for (site, networks), nodes in sorted(through.items(), key=str):
         name = str(networks[0])
-        yield Place(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
+        yield Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
 
 
-def with_named(places: Iterable[Place], named: Iterable[str]) -> tuple[Place, ...]:
-    """The places, and the networks that rules name although they are only a part of one, or outside the mesh."""
-    known = list(places)
-    behind = [place for place in known if place.kind is Kind.NETWORK]
-    hosts = {network for place in known if place.kind in (Kind.MEMBER, Kind.PHONE) for network in place.networks}
-    parts: dict[tuple[str, tuple[Network, ...]], Place] = {(place.site, place.networks): place for place in behind}
-    for text in dict.fromkeys(named):
-        network = as_network(text)
-        if network is None or network in hosts:
+def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:
+    """Add entities for the networks that rules name: for parts of shared networks, and for networks outside the mesh.
+    `named` has the name by which to show each of the latter. Nothing is added twice."""
+    known = list(entities)
+    shared = [entity for entity in known if entity.kind is Kind.NETWORK]
+    taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
+    parts = {(entity.site, entity.networks): entity for entity in shared}
+    for network, name in named.items():
+        if network in taken:
             continue
-        around = [place for place in behind if any(contains(each, network) for each in place.networks)]
-        for place in around:
-            found = _part(place, network)
-            parts.setdefault((place.site, found), replace(place, id=str(found[0]), name=str(found[0]), networks=found))
-        if not around and not any(contains(network, place.networks[0]) for place in behind):
-            known.append(Place(Kind.OUTSIDE, text, text, (network,)))
-    return (*known, *list(parts.values())[len(behind) :])
+        around = [entity for entity in shared if any(contains(each, network) for each in entity.networks)]
+        for entity in around:
+            part = _part(entity, network)
+            parts.setdefault((entity.site, part), replace(entity, id=str(part[0]), name=str(part[0]), networks=part))
+        if not around and not any(contains(network, entity.networks[0]) for entity in shared):
+            known.append(Entity(Kind.OUTSIDE, str(network), name, (network,)))
+    return (*known, *list(parts.values())[len(shared) :])
 
 
-def _part(place: Place, part: Network) -> tuple[Network, ...]:
+def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
     """A part of a network, under all addresses that the network has."""
-    around = next(each for each in place.networks if contains(each, part))
+    around = next(each for each in entity.networks if contains(each, part))
     offset = int(part.network_address) - int(around.network_address)
-    return tuple(type(each)((int(each.network_address) + offset, part.prefixlen)) for each in place.networks)
+    return tuple(type(each)((int(each.network_address) + offset, part.prefixlen)) for each in entity.networks)
+
+
+def in_words(entities: Iterable[Entity], conjunction: str) -> str:
+    """The first few names, and how many more there are. There must be at least one."""
+    names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
+    more = len(names) - SHOWN
+    *first, last = names if more <= 1 else [*names[:SHOWN], f"{more} others"]
+    return f"{', '.join(first)} {conjunction} {last}" if first else last
 
 
 def as_network(text: str) -> Network | None:
+    """None if the text is no address or network."""
     try:
-        return ip_network(text)
+        return ip_network(text) if "." in text or ":" in text else None
     except ValueError:
         return None
 

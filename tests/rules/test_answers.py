@@ -1,0 +1,69 @@
+"""The answers of `rules status` and `why`, in a simulated mesh with a bridge to another one."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from scenarios.simulated.simulation import World
+from smeg.answers.rules import RulesReport
+from smeg.documents.keys import wireguard_text, x25519_public
+from smeg.errors import LocalError
+from tests.builders import older, secret
+
+RULES = """allow:
+  - {from: host2}
+  - {from: [mesh:work, phone], to: host2, ports: http}
+"""
+
+
+@pytest.fixture(scope="module")
+def world() -> World:
+    world = World(38, 2)
+    world.start()
+    world.form()
+    admin = world.hosts[0]
+    admin.ask("new-mesh", name="work")
+    admin.ask("add-static", mesh="demo", name="phone", wireguard=wireguard_text(x25519_public(secret("phone"))))
+    world.run(2.0)
+    admin.ask("rules-apply", mesh="demo", **report(world).request({"text": RULES}))
+    world.run(1.0)
+    return world
+
+
+def report(world: World) -> RulesReport:
+    admin = world.hosts[0]
+    return admin.dashboard.rules("demo", admin.runtime.wall())
+
+
+def test_status_names_the_sources_whose_addresses_prove_nothing(world: World) -> None:
+    phone, bridged = report(world).show()["unproven"]
+    assert "from phone: the member that serves" in phone
+    assert "from mesh:work: every bridge" in bridged
+
+
+def test_status_names_members_on_an_older_version(world: World) -> None:
+    view = world.hosts[0].dashboard.find("demo")
+    members = replace(view.members, members=older(view.table, [world.hosts[1].key]))
+    found = RulesReport(replace(view, members=members), {}, world.hosts[0].runtime.wall()).show()
+    assert "from host2: relays decrypt" in found["unproven"][-1]
+    assert [row["name"] for row in found["members"] if row["state"] == "cannot"] == ["host2"]
+
+
+@pytest.mark.parametrize(
+    ("source", "destination", "port", "line"),
+    [
+        ("mesh:work", "host2", "80", 3),
+        ("mesh:work", "host2", "22", None),
+        ("host2", "8.8.8.8", "443", 2),
+        ("host1", "8.8.8.8", "443", None),
+    ],
+)
+def test_why_knows_other_meshes_and_the_internet(world: World, source, destination, port, line) -> None:
+    assert report(world).why(source, destination, port)["line"] == line
+
+
+def test_why_does_not_answer_for_another_mesh(world: World) -> None:
+    with pytest.raises(LocalError, match="neither in demo nor shared there"):
+        report(world).why("host2", "mesh:work", "80")
