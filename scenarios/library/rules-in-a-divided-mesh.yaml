@@ -1,26 +1,31 @@
-# Somebody forbids everything while the mesh is divided. Hosts that are cut off keep the rules that they know, and all
-# have the newest ones when they meet again, also those that were off or join later.
+# An admin forbids everything while the mesh is divided. Hosts that are cut off keep the rules that they know, and get
+# the newest ones when the parts meet again.
 about: the rules of a divided mesh change
 nodes: 20
 hosts:
-  peers: {count: rest}
-  late: {count: 2, begins: outside}
+  here: {count: rest}
+  there: {count: 40 %}
 timeline:
   - rules: yes
-  - at: 5 s
-    partition: [50 % of peers, rest]
+  - wait: 5 s
+    partition: [here, there]
   - wait: 5 s
     rules: no
+    as: ban
   - wait: 10 s
-    restart: 10 % of peers
-  - wait: 10 s
+    restart: 1 of there
+  - after:
+      reachable: {hosts: there, to: there}
     heal:
-  - wait: 5 s
-    join: late
-    as: newcomers
 expect:
   always: [no-live-node-pruned]
   eventually:
+    - unreachable: {hosts: here, to: here}
+      within: 2 s
+      after: ban
+    - unreachable: {hosts: there, to: there}
+      within: 30 s
+  at-end:
     - converged:
-      within: 20 s
-      after: newcomers
+    - unreachable: {hosts: everyone, to: everyone}
+lasts: 15 s

@@ -183,7 +183,8 @@ class Director:
     def _obstacle(self, place: int, event: Event, hosts: tuple[str, ...], act: Act) -> str:
         """Why an event cannot be carried out. Empty if it can."""
         now, action = self._stage.now, event.action
-        if not hosts and not isinstance(action, (a.Heal, a.Partition, a.Invite, a.Rules, a.Duplicate, a.Reorder)):
+        by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
+        if not hosts and hasattr(action, "hosts") and not by_founder:
             return NOBODY
         late = event.at is not None and now > event.at + LOOK * self._patience
         if late and self._script.timeline[place - 1].at is None:

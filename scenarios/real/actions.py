@@ -84,14 +84,15 @@ class RealActions:
             case a.Join():
                 self._join(act, action)
                 return
-            case a.Evict(_, mesh):
-                founder = self._stage.founder(mesh)
+            case a.Evict(_, mesh) | a.MakeAdmin(_, mesh):
+                founder, command = self._stage.founder(mesh), "evict" if isinstance(action, a.Evict) else "admin-add"
                 for name in act.hosts:
-                    self._ask(founder, lambda answer: None, "evict", mesh=self._stage.mesh(mesh), node=name)
+                    self._ask(founder, lambda answer: None, command, mesh=self._stage.mesh(mesh), node=name)
                 return
             case a.Rules(allow, mesh):
                 asked = {"mesh": self._stage.mesh(mesh), "text": RULES[allow], "replace": True}
-                self._ask(self._stage.founder(mesh), lambda answer: None, "rules-apply", **asked)
+                admin = self._stage.hosts[act.hosts[0]] if act.hosts else self._stage.founder(mesh)
+                self._ask(admin, lambda answer: None, "rules-apply", **asked)
                 return
             case a.Traffic():
                 self._traffic(act, action)

@@ -25,6 +25,7 @@ AWAY, AN_HOUR, BETWEEN_PACKETS = Seconds(1.0), Seconds(3600.0), Seconds(0.5)
 FLAP_DOWN, FLAP_UP = Seconds(2.0), Seconds(5.0)
 RULES = {True: "allow: [{from: all}]", False: "allow: []"}
 """The texts of the rules that a script gives to a mesh, by whether they allow everything."""
+FOUNDER = Selection(())
 NO_JUMP, NO_DRIFT = Offset(0.0), Factor(1.0)
 
 
@@ -248,11 +249,20 @@ class Evict:
 
 
 @dataclass(frozen=True, slots=True)
+class MakeAdmin:
+    """The founder makes these hosts admins."""
+
+    hosts: Hosts
+    mesh: Mesh = FIRST
+
+
+@dataclass(frozen=True, slots=True)
 class Rules:
-    """The founder, who is an admin, gives a mesh rules that allow everything, or nothing."""
+    """An admin gives a mesh rules that allow everything, or nothing."""
 
     allow: Annotated[bool, "whether they allow everything"]
     mesh: Mesh = FIRST
+    hosts: Annotated[Selection, "the admin; by default the founder"] = FOUNDER
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,7 +292,7 @@ class Traffic:
 Action = (
     Start | Stop | Kill | PowerOff | Pause | Resume | Restart | Partition | Heal | Isolate | Block | Loss | Delay
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
-    | Invite | Evict | Rules | Advertise | Withdraw | Traffic
+    | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic
 )  # fmt: skip
 VERBS: dict[str, type[Action]] = {
     "start": Start, "stop": Stop, "kill": Kill, "power-off": PowerOff, "pause": Pause, "resume": Resume,
@@ -291,7 +301,8 @@ VERBS: dict[str, type[Action]] = {
     "roam": Roam, "nat-rebind": NatRebind, "clock": Clock,
     "disk-full": DiskFull, "corrupt-state": CorruptState,
     "copy-state": CopyState, "join": Join, "leave": Leave, "invite": Invite,
-    "evict": Evict, "rules": Rules, "advertise": Advertise, "withdraw": Withdraw, "traffic": Traffic,
+    "evict": Evict, "make-admin": MakeAdmin, "rules": Rules,
+    "advertise": Advertise, "withdraw": Withdraw, "traffic": Traffic,
 }  # fmt: skip
 WORDS: dict[type[Action], str] = {kind: word for word, kind in VERBS.items()}
 

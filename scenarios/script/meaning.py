@@ -15,7 +15,7 @@ from scenarios.script.values import MOST
 
 NEWS_TO_NOBODY = (
     a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Roam, a.NatRebind, a.DiskFull, a.CorruptState, a.CopyState, a.Invite,
-    a.Advertise, a.Withdraw, a.Traffic, a.Rules,
+    a.Advertise, a.Withdraw, a.Traffic, a.MakeAdmin, a.Rules,
 )  # fmt: skip
 """Actions after which no host is gone, back, new or no longer a member. So `known-by-all` has nothing to check."""
 GONE_OR_BACK = "an event after which hosts are gone, back or new"

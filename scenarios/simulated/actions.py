@@ -17,6 +17,7 @@ from scenarios.simulated.network import Link
 from scenarios.simulated.packets import Packets
 from scenarios.simulated.players import Answered, Player
 from scenarios.simulated.simulation import World
+from scenarios.simulated.tracing import Tracer
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
 from smeg import messages as m
@@ -32,6 +33,7 @@ class Scene(Protocol):
     groups: dict[str, Group]
     players: dict[str, Player]
     packets: Packets
+    tracer: Tracer
     tunnels: Tunnels | WireGuard
     internet: Internet | None
     ids: dict[str, str]
@@ -42,8 +44,6 @@ class Scene(Protocol):
 
     @property
     def now(self) -> float: ...
-
-    def send(self, sender: str, to: str) -> bool: ...
 
     def noticed(self, player: Player, what: str) -> None: ...
 
@@ -101,9 +101,14 @@ class SimulatedActions:
                 self._join(act, action)
             case a.Evict():
                 self._evict(act, action)
-            case a.Rules():
-                founder, asked = self._founder(action.mesh), {"text": RULES[action.allow], "names": {}, "replace": True}
-                founder.request(self._answer(founder), "rules-apply", mesh=self._mesh(action.mesh), **asked)
+            case a.MakeAdmin(_, mesh):
+                founder = self._founder(mesh)
+                for name in act.hosts:
+                    founder.request(self._answer(founder), "admin-add", mesh=self._mesh(mesh), node=name)
+            case a.Rules(allow, mesh):
+                admin = self._stage.players[act.hosts[0]] if act.hosts else self._founder(mesh)
+                asked = {"text": RULES[allow], "names": {}, "replace": True}
+                admin.request(self._answer(admin), "rules-apply", mesh=self._mesh(mesh), **asked)
             case a.CopyState():
                 original = self._stage.players[original_of(act)]
                 for name in act.hosts:
@@ -223,7 +228,7 @@ class SimulatedActions:
             founder.request(self._answer(founder), "evict", mesh=called, node=name)
 
     def _exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
-        if self._stage.send(sender, to) and self._stage.send(to, sender):
+        if self._stage.tracer.exchange(sender, to):
             answered()
 
     def _traffic(self, act: Act, action: a.Traffic) -> None:

@@ -304,9 +304,9 @@ class Network:
 
     # Messages.
 
-    def passes(self, source: Station, target: Station) -> bool:
-        """Whether packets between two hosts pass in both directions. It does not matter whether anything listens
-        there."""
+    def connects(self, name: str, other: str) -> bool:
+        """Whether packets between two hosts pass in both directions, even if nothing listens there."""
+        source, target = self._named[name], self._named[other]
         if State.OFF in (source.state, target.state):
             return False
         if any(one.link is not None and one.link.loss >= 1 for one in (source, target)):

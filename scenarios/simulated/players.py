@@ -3,7 +3,7 @@ counted."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any, Protocol
@@ -12,88 +12,28 @@ from actors.address import Addressable, Role
 from actors.base import Actor
 from actors.cast import Cast
 from actors.own_addresses import LOOK_SOON
-from actors.runtime import Runtime
+from actors.rules import RulesActor
 from scenarios.simulated.gossip import Moved, SimulatedGossip
 from scenarios.simulated.internet import InternetUnderlay, Site
 from scenarios.simulated.later_version import LaterGossip
 from scenarios.simulated.simulation import Host, World
-from scenarios.simulated.stand_ins import MemoryDisk, NoDevice
+from scenarios.simulated.stand_ins import FailingDisk, NoDevice, Prober, Reaches
 from scenarios.simulated.tunnels import SimulatedDevice
 from scenarios.simulated.wireguard import CarriedDevice, WireGuard
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.edges.wireguard.dry_run import DryRunBackend
+from smeg.edges.wireguard.rules_table import DryRunRulesTable
 from smeg.errors import LocalError
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.device import Backend, DeviceState, InterfaceSpec, WgPeer
-from smeg.model.stored import StoredMesh
+from smeg.rules.services import ICMP
 
 Answered = Callable[[m.Reply], None]
 NOTICES = 2.0
 """seconds until a client has noticed that a connection was lost, and has made another (see `docs/roles.md`)."""
-
-
-@dataclass(frozen=True, slots=True)
-class Reaches:
-    """Tells the prober whether the network behind this host can be reached."""
-
-    reached: bool
-
-
-class Prober(Actor):
-    """Plays the prober actor. It is told what it would find."""
-
-    role = Role.PROBER
-
-    def __init__(self, runtime: Runtime, reached: bool) -> None:
-        super().__init__(runtime)
-        self._reached = reached
-        self._version = 0
-
-    def begin(self, now: float) -> Iterable[Message]:
-        return self._say()
-
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        if not isinstance(message, Reaches):
-            return []
-        self._reached = message.reached
-        return self._say()
-
-    def _say(self) -> Iterable[Message]:
-        self._version += 1
-        return [m.UplinkChanged(self._version, self._reached)]
-
-
-class FailingDisk(MemoryDisk):
-    """A disk that may be full, or lose its database."""
-
-    full = False
-
-    def save_mesh(self, mesh: StoredMesh) -> None:
-        self._check()
-        super().save_mesh(mesh)
-
-    def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
-        self._check()
-        super().replace_documents(mesh, obsolete_hashes, documents)
-
-    def _check(self) -> None:
-        if self.full:
-            raise LocalError("disk-full", "no space left on the simulated disk", "make room")
-
-    def copy(self) -> FailingDisk:
-        made = FailingDisk(self._identity, self._curve)
-        made._meshes = dict(self._meshes)
-        made._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
-        return made
-
-    def corrupt(self) -> None:
-        """The database becomes unreadable, so the daemon sets it aside and starts a new one. Keys and meshes stay,
-        because they are in other files."""
-        for documents in self._documents.values():
-            documents.clear()
 
 
 class Counted(DryRunBackend):
@@ -180,6 +120,12 @@ class Player(Host):
         """The place of the host and its WireGuard, if they matter (see `live_at`)."""
         self.behind: frozenset[IPv6Network] = frozenset()
         self.reaches = True
+        self.has_rules = False
+        """Whether the script has rules. Only then does the daemon have the actor that enforces them."""
+        self._tables: dict[str, DryRunRulesTable] = {}
+        """The tables with these rules, by interface. They outlive the daemon."""
+        self._interfaces: dict[str, str] = {}
+        """By mesh id."""
         self.later = False
         """Whether its daemon is of a later version."""
         self.remembers = True
@@ -202,6 +148,7 @@ class Player(Host):
     def _cast(self, settings: Mapping[str, Any]) -> Cast:
         cast = super()._cast(settings)
         cast = replace(cast, ledger=self._ledger, prober=self._prober if self.behind else None)
+        cast = replace(cast, rules=self._rules if self.has_rules else None)
         if self.residence is None:
             return cast
         site = self.residence[0]
@@ -227,6 +174,15 @@ class Player(Host):
 
     def _prober(self, keys: Keys) -> Actor:
         return Prober(self._runtime, self.reaches)
+
+    def _rules(self, keys: Keys) -> Actor:
+        return RulesActor(self._runtime, self.key, lambda name: self._tables.setdefault(name, DryRunRulesTable(name)))
+
+    def allows_ping(self, source: IPv6Address, target: IPv6Address) -> bool:
+        """Whether the rules let a ping reach this host at one of its addresses."""
+        meshes = (mesh for mesh, seat in self.seats.items() if seat.address(self.key) == target)
+        tables = (self._tables.get(self._interfaces.get(mesh, "")) for mesh in meshes)
+        return all(table is None or table.allows(IPv6Network(source), ICMP) for table in tables)
 
     def _open_backend(self, spec: InterfaceSpec) -> Backend:
         device = CountedDevice(self) if self.residence is None else CountedTunnels(self, self.residence[1])
@@ -278,6 +234,7 @@ class Player(Host):
     def lose_power(self) -> None:
         self.die()
         self.crash()
+        self._tables.clear()
         self.devices.clear()
         self.seats.clear()
 
@@ -359,6 +316,8 @@ class Player(Host):
                 self._seat(mesh).members = message
             case m.LivenessChanged(mesh):
                 self._judged(self._seat(mesh), message)
+            case m.DeviceReady(mesh, interface):
+                self._interfaces[mesh] = interface
             case m.DeviceApplied(mesh):
                 self._theatre.applied(self, mesh, message.plan)
             case m.MeshStopped(mesh, problem):

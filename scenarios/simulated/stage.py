@@ -4,26 +4,25 @@ run."""
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
 from hashlib import blake2b
-from ipaddress import IPv6Address, IPv6Network
-from itertools import combinations, pairwise
+from ipaddress import IPv6Network
+from itertools import combinations
 from math import ceil, inf
 
 from actors.address import Role
 from scenarios.playing.stage import Act, Limit, Observer, Seen, Way
 from scenarios.script import expectations as e
-from scenarios.script.actions import Traffic
+from scenarios.script.actions import Rules, Traffic
 from scenarios.script.model import SETTINGS, Begins, Group, Script
 from scenarios.simulated.actions import SimulatedActions
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.landscape import is_uneven, place
 from scenarios.simulated.later_version import UNKNOWN_FIELDS
 from scenarios.simulated.limits import limits
-from scenarios.simulated.packets import End, Packets
 from scenarios.simulated.players import Player, Seat
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.tracing import Tracer
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
 from smeg.documents.keys import NodeKey
@@ -76,9 +75,8 @@ class SimulatedStage:
         self.internet: Internet | None = None
         """Set only if the paths of packets depend on the networks."""
         self.tunnels: Tunnels | WireGuard = self._lay_networks() if uneven else Tunnels(self.world.network)
-        self.packets = Packets(self._find)
-        self._relays: dict[tuple[str, str], tuple[str, ...]] = {}
-        """By sender and receiver: the relays that the last packet took."""
+        self.tracer = Tracer(self.players, self.world.network, self.tunnels)
+        self.packets = self.tracer.packets
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
         self._called: dict[str, str] = {}
@@ -92,14 +90,12 @@ class SimulatedStage:
         self.world.network.recorder = self._sent
 
     def _lay_networks(self) -> WireGuard:
-        runtime = self.world.runtime
-        self.internet = Internet(lambda: runtime.time, self._passes, place(self.groups), self.world.network.tcp)
+        runtime, network = self.world.runtime, self.world.network
+        self.internet = Internet(lambda: runtime.time, network.connects, place(self.groups), network.tcp)
         wireguard, sites = WireGuard(runtime, self.internet), self.internet.sites
         for name, player in self.players.items():
             player.live_at(sites[name], wireguard)
-        self.world.network.separate(
-            (one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other])
-        )
+        network.separate((one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other]))
         return wireguard
 
     def limits(self, script: Script) -> list[Limit]:
@@ -122,6 +118,7 @@ class SimulatedStage:
         for name, group in self.groups.items():
             player = self.players[name]
             player.remembers = group.begins is not Begins.OUTSIDE
+            player.has_rules = any(isinstance(event.action, Rules) for event in self._script.timeline)
             player.behind = frozenset(group.advertises)
             policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=default)
             routes = RoutePolicy(player.behind, probed=bool(player.behind), general=policy)
@@ -234,7 +231,7 @@ class SimulatedStage:
 
     def spoke(self, player: Player, key: bytes, peer: WgPeer) -> bool:
         to = self.tunnels.find(player.name, peer)
-        if to is None or not self._passes(player.name, to):
+        if to is None or not self.world.network.connects(player.name, to):
             return False
         there = self.packets.states.get(to, {}).values()
         taken = any(state.public_key == peer.public_key and key in state.peers for state in there)
@@ -304,99 +301,18 @@ class SimulatedStage:
                 return self.names[member.record.via[0]]
         return None
 
-    def way(self, sender: str, to: str) -> Way:
-        ends = self._ends(sender, to)
-        if ends is None:
-            return Way((sender,), False, "has no address")
-        way = self._walk(sender, *ends)
-        if self.internet is None or not way.arrived:
-            return way
-        # An answer is sent, too, because WireGuard starts a new handshake if nothing comes back.
-        back = self._walk(to, *reversed(ends))
-        return way if back.arrived else replace(way, arrived=False, end=f"no answer: {back.end}")
-
-    def send(self, sender: str, to: str) -> bool:
-        """Send a packet. Returns whether it arrives. All hosts on its path learn where it comes from."""
-        ends = self._ends(sender, to)
-        if ends is None:
-            return False
-        if self.internet is not None:
-            return self._walk(sender, *ends).arrived
-        walk = self.packets.walk(sender, *ends)
-        for (here, there), key in zip(pairwise(walk.hosts), walk.keys, strict=True):
-            if not self._passes(here, there):
-                return False
-            if walk.end is not End.DEAD or there != walk.hosts[-1]:
-                self.tunnels.spoke(here, key, there)
-        return walk.end is End.ARRIVED
-
-    def _ends(self, sender: str, to: str) -> tuple[IPv6Address, IPv6Address] | None:
-        """The addresses by which two hosts reach each other."""
-        shared = self._shared(sender, to)
-        source, target = self._address(sender, shared), self._address(to, shared)
-        return (source, target) if source is not None and target is not None else None
-
-    def _shared(self, sender: str, to: str) -> list[str]:
-        """The meshes that two hosts have in common."""
-        return [mesh for mesh in self.players[to].seats if mesh in self.players[sender].seats]
-
     def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
-        return [self.way(*pair) for pair in pairs]
+        return [self.tracer.ping(*pair) for pair in pairs]
 
     def whole_ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
         return self.ways(pairs)
 
     def path(self, sender: str, to: str) -> str:
-        rows = self.players[sender].dashboard.members(self._shared(sender, to)[0])["members"]
+        rows = self.players[sender].dashboard.members(self.tracer.shared_meshes(sender, to)[0])["members"]
         return next((str(row["path"]) for row in rows if row["name"] == to), "none")
 
     def ways_out(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
-        return [self._way_out(sender, prefix) for sender in senders]
-
-    def _way_out(self, sender: str, prefix: IPv6Network) -> Way:
-        source = self._address(sender, [])
-        if source is None:
-            return Way((sender,), False, "has no address")
-        way = self._walk(sender, source, next(iter(prefix.hosts())))
-        # A host without an interface for this destination has accepted the packet, and sends it out of the simulated
-        # world.
-        return replace(way, arrived=way.end == End.NO_ROUTE.value)
-
-    def _address(self, name: str, meshes: list[str]) -> IPv6Address | None:
-        """The address of a host in the first of these meshes in which it has one, or otherwise in any of its meshes."""
-        player = self.players[name]
-        found = (player.seats[mesh].address(player.key) for mesh in (*meshes, *player.seats))
-        return next((address for address in found if address is not None), None)
-
-    def _walk(self, sender: str, source: IPv6Address, target: IPv6Address) -> Way:
-        self._relays.clear()
-        walk = self.packets.walk(sender, source, target)
-        hosts = walk.hosts
-        if self.internet is not None:
-            self.internet.note(hosts, {source, target}, self._talks)
-            # These tunnels have sent the packet already, and know which relays it took.
-            steps = (host for pair in pairwise(hosts) for host in (*self._relays.get(pair, ()), pair[1]))
-            hosts = (sender, *steps)
-        else:
-            for number, (here, there) in enumerate(pairwise(hosts), 1):
-                if not self._passes(here, there):
-                    return Way(hosts[:number], False, f"lost between {here} and {there}")
-        if walk.end in (End.DEAD, End.NOT_TAKEN):
-            return Way(hosts[:-1], False, f"{walk.end.value} at {hosts[-1]}")
-        return Way(hosts, walk.end is End.ARRIVED, walk.end.value)
-
-    def _find(self, host: str, peer: WgPeer) -> str | None:
-        """The host that gets what a host sends to a peer."""
-        found = self.tunnels.find(host, peer)
-        if found is not None and isinstance(self.tunnels, WireGuard):
-            self._relays[host, found] = self.tunnels.relays
-        return found
-
-    def _talks(self, host: str) -> None:
-        self.players[host].talk()
-
-    def _passes(self, here: str, there: str) -> bool:
-        return self.world.network.passes(self.players[here].station, self.players[there].station)
+        return [self.tracer.ping_prefix(sender, prefix) for sender in senders]
 
     def longest_outage(self) -> tuple[float, str]:
         return self._actions.traffic.longest()

@@ -1,9 +1,9 @@
-"""Replacements for the disk, the resolver, the console and the network interface of simulated hosts."""
+"""Replacements for the disk, the resolver, the prober, the console and the network interface of simulated hosts."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Protocol
@@ -112,6 +112,67 @@ class MemoryDisk:
 
     def close(self) -> None:
         pass
+
+
+@dataclass(frozen=True, slots=True)
+class Reaches:
+    """Tells the prober whether the network behind this host can be reached."""
+
+    reached: bool
+
+
+class Prober(Actor):
+    """Plays the prober actor. It is told what it would find."""
+
+    role = Role.PROBER
+
+    def __init__(self, runtime: Runtime, reached: bool) -> None:
+        super().__init__(runtime)
+        self._reached = reached
+        self._version = 0
+
+    def begin(self, now: float) -> Iterable[Message]:
+        return self._say()
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        if not isinstance(message, Reaches):
+            return []
+        self._reached = message.reached
+        return self._say()
+
+    def _say(self) -> Iterable[Message]:
+        self._version += 1
+        return [m.UplinkChanged(self._version, self._reached)]
+
+
+class FailingDisk(MemoryDisk):
+    """A disk that may be full, or lose its database."""
+
+    full = False
+
+    def save_mesh(self, mesh: StoredMesh) -> None:
+        self._check()
+        super().save_mesh(mesh)
+
+    def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
+        self._check()
+        super().replace_documents(mesh, obsolete_hashes, documents)
+
+    def _check(self) -> None:
+        if self.full:
+            raise LocalError("disk-full", "no space left on the simulated disk", "make room")
+
+    def copy(self) -> FailingDisk:
+        made = FailingDisk(self._identity, self._curve)
+        made._meshes = dict(self._meshes)
+        made._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
+        return made
+
+    def corrupt(self) -> None:
+        """The database becomes unreadable, so the daemon sets it aside and starts a new one. Keys and meshes stay,
+        because they are in other files."""
+        for documents in self._documents.values():
+            documents.clear()
 
 
 class NoPort:
