@@ -27,7 +27,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.device.desired_state import View
 from smeg.device.former_keys import beside
-from smeg.device.nudges import NEW_SECOND_NUDGE, SECOND_NUDGE, Nudges
+from smeg.device.nudges import MOVED_NUDGE, NEW_SECOND_NUDGE, SECOND_NUDGE, Nudges
 from smeg.device.path_probes import PathProbes
 from smeg.device.udp_tests import UdpTests
 from smeg.documents.endpoints import Endpoint
@@ -100,6 +100,7 @@ class DeviceActor(Actor):
         self._tunnels = Tunnels(
             mesh,
             spec.name,
+            self._key,
             settings.handshake_interval,
             self._interface,
             self._target,
@@ -111,6 +112,7 @@ class DeviceActor(Actor):
             self._measuring.used,
         )
         self._hooks = DeviceHooks(said.hooks, spec.name)
+        self._reconnecting: set[bytes] = set()
         self._released = False
         self._told_to_end = False
         self._look_at: float | None = None
@@ -157,10 +159,8 @@ class DeviceActor(Actor):
                 self._hooks.configure(message.hooks)
             case m.KnocksExpected() | m.PresharedWanted():
                 self._pace.hurry(now)
-            case m.ShakeHands() if self._interface.renew(message.wireguard):
-                self._pace.hurry(now)
-                self._pace.dirty = True
-                self._nudges.again([message.wireguard], now)
+            case m.ShakeHands() if self._interface.can_dial(message.wireguard):
+                self._reconnect([message.wireguard], now)
             case m.StaticsServed():
                 self._pace.hear(message)
             case m.Resolved():
@@ -304,14 +304,16 @@ class DeviceActor(Actor):
         if known:
             view = self._target.view
             self._former.follow(self._target.told(), view.members, view.own in view.rekeyed, now)
-        self._nudges.again(self._tunnels.planned(target.peers, now), now)
+        self._nudges.again((*self._reconnecting, *self._tunnels.planned(target.peers, now)), now)
+        self._reconnecting.clear()
         if self._settings.handshake_interval:
             # Other tunnels that use relays shake hands when they are needed.
             relayed = set(self._target.wireguard_keys(self._target.relayed).values())
             new = [key for key in new if key not in relayed or key in used]
             self._nudges.new(new, target, now, NEW_SECOND_NUDGE if self._udp.is_new(now) else SECOND_NUDGE)
+            self._nudges.new(set(used) & set(new), target, now, MOVED_NUDGE)
             # A peer with a keepalive starts a handshake as soon as it is added.
-            self._tunnels.nudged([key for key in new if target.peers[key].keepalive], self._key, now)
+            self._tunnels.nudged([key for key in new if target.peers[key].keepalive], now)
         out: list[Message] = [*self._warn()]
         # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
         if operations or not self._told:
@@ -321,6 +323,13 @@ class DeviceActor(Actor):
                 self._hooks.begin(Hook.POST_UP, now, map(str, sorted(target.addresses)))
             out.append(m.DeviceApplied(self.mesh, self._version, self._target.told(), dict(self._interface.operations)))
         return [*out, *self._target.preshared(target)]
+
+    def _reconnect(self, keys: list[bytes], now: float) -> None:
+        """Remove these peers, add them again, and start a handshake."""
+        self._interface.drop(keys)
+        self._reconnecting.update(keys)
+        self._pace.dirty = True
+        self._pace.hurry(now)
 
     def _warn(self) -> Iterable[Message]:
         """Forward packets for others if they need it, and report what blocks traffic."""
@@ -356,7 +365,7 @@ class DeviceActor(Actor):
         if nudges_at is not None and now >= nudges_at:
             batch, late = self._nudges.due(now)
             self._pace.dirty |= not self._interface.nudge(batch, late, stay=self._target.is_client())
-            self._tunnels.nudged((*batch, *late), self._key, now)
+            self._tunnels.nudged((*batch, *late), now)
         looks_at = self._tunnels.next_look()
         if looks_at is not None and now >= looks_at:
             told, anew = self._tunnels.look(now)
@@ -364,9 +373,7 @@ class DeviceActor(Actor):
             for seen in (message for message in told if isinstance(message, m.TunnelsSeen)):
                 self._pace.dirty |= self._target.hear(seen)
             if anew:
-                self._nudges.again(anew, now)
-                self._pace.dirty = True
-                self._pace.hurry(now)
+                self._reconnect(anew, now)
         measures_at = self._measuring.next_look()
         if measures_at is not None and now >= measures_at:
             out += self._measuring.look(now)

@@ -3,12 +3,13 @@ members, and tries direct paths to members that are reached through a relay."""
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Protocol
 
 from actors.descriptors import Watch
 from smeg.device.path_probes import MAGIC, PathProbes
-from smeg.device.relaying import DATA, Flow, Relaying
+from smeg.device.relaying import COOKIE, DATA, RESPONSE, Flow, Relaying
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import Handshake
 
@@ -74,6 +75,8 @@ class Relay:
         self._flows: frozenset[Flow] = frozenset()
         """The packets that the kernel passes on."""
         self._rests_until = float("-inf")
+        self.answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=64)
+        """Answers to handshakes that this node has started."""
 
     @property
     def can_pass_on(self) -> bool:
@@ -116,6 +119,8 @@ class Relay:
                 if self._flows:
                     self._speed_up(port)
             places = self._relaying.pass_on(packet, source, now)
+            if not places and packet[:4] in (RESPONSE, COOKIE):
+                self.answers.append((source, packet))
             if places and packet[:4] != DATA:
                 self._follow(port)
             for place in places:
@@ -155,8 +160,11 @@ class Relay:
     def probe(self, now: float) -> None:
         """Try the direct paths that are due."""
         for packet, place in self.probes.due(now):
-            if self._port is not None:
-                self._port.send(packet, place)
+            self.send(packet, place)
+
+    def send(self, packet: bytes, to: Endpoint) -> None:
+        if self._port is not None:
+            self._port.send(packet, to)
 
     def forget(self) -> None:
         """The interface is gone, or has another port."""

@@ -140,7 +140,8 @@ class Target:
     def _divert(self) -> None:
         """A client reaches peers through its relay while their tunnels do not answer, unless their packets take the
         gossip connection."""
-        silent = frozenset(self._silent - self._wanted_by_tcp) if self.is_client() else frozenset[NodeKey]()
+        candidates = self._silent - self._wanted_by_tcp if self.is_client() else ()
+        silent = frozenset(filter(self.view.members.rings.is_peer, candidates))
         if silent != self.view.silent:
             self.view = replace(self.view, silent=silent)
 
@@ -285,11 +286,9 @@ class Target:
         self._applied = m.PresharedApplied(told.mesh, told.version + 1, keys, wanted.version)
         return [self._applied]
 
-    def knock(self, packets: Mapping[NodeKey, bytes], now: float) -> None:
-        """Send each of these members its packet, at all endpoints where it may be."""
-        for key, packet in packets.items():
-            places = outside(self.view.members[key].record.wireguard, self._overlay)
-            self._underlay.knock(packet, self._underlay.candidates(places, now))
+    def published(self, key: NodeKey, now: float) -> tuple[Endpoint, ...]:
+        """The resolved endpoints in a member's record."""
+        return self._underlay.candidates(outside(self.view.members[key].record.wireguard, self._overlay), now)
 
     def found(self, key: NodeKey, endpoint: Endpoint) -> None:
         """The WireGuard of this member answers at this endpoint."""

@@ -39,6 +39,7 @@ class Tunnels:
         self,
         mesh: str,
         name: str,
+        own: bytes,
         interval: float,
         interface: Interface,
         target: Target,
@@ -59,7 +60,7 @@ class Tunnels:
         self._target = target
         self._underlay = underlay
         self._watch = watch
-        self._trials = Trials(slack)
+        self._trials = Trials(own, slack)
         self._udp = udp
         self._relay = relay
         self._used = used
@@ -80,23 +81,24 @@ class Tunnels:
         if self._interval:
             self._look_at = now + self._interval
 
-    def nudged(self, keys: Iterable[bytes], own: bytes, now: float) -> None:
+    def nudged(self, keys: Iterable[bytes], now: float) -> None:
         """These peers were made to start a handshake."""
         known = self._interface.peers
         dialled = {key: known[key].endpoint for key in keys if key in known}
         if any(dialled.values()):
             self._udp.tried(now)
-        self._trials.begin(dialled, own, now)
+        self._trials.begin(dialled, now)
 
     def planned(self, peers: Mapping[bytes, WgPeer], now: float) -> list[bytes]:
         """The interface has these peers now. Returns the peers whose packets have moved between UDP and the gossip
         connection. WireGuard has to send them something, so that they learn where to answer."""
-        self._trials.keep(peers)
+        relayed = set(self._target.wireguard_keys(self._target.relayed).values())
+        self._trials.keep(peers, relayed)
         if self._udp.is_new(now) or (not self._uses and self._target.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._look_by(now + GATHER)
         self._hurry(now)
-        self._relay.planned(self._target.wireguard_keys(self._target.relayed).values())
+        self._relay.planned(relayed)
         self._relay.probes.seek(self._target.sought(self._udp.answers_again, now), now)
         before, self._by_tcp = self._by_tcp, self._target.by_tcp
         moved = [key for key in {**before, **self._by_tcp} if before.get(key) != self._by_tcp.get(key)]
@@ -105,14 +107,18 @@ class Tunnels:
     def leave_relays(self, before: Mapping[NodeKey, NodeKey]) -> list[bytes]:
         """The tunnels of members to which other relays lead from now on are made again, because these do not know the
         present sessions. `before`: member → its relay until now. Returns the peers among them that were in use."""
-        relayed = self._target.relayed
-        if all(before.get(key) == relay for key, relay in relayed.items()):
+        relayed, view = self._target.relayed, self._target.view
+        if before == relayed:
             return []
-        seen, known = self._interface.handshakes() or {}, self._interface.peers
-        found = unknown_to_relays(self._target.view.members, before, relayed, seen)
-        left = [key for key in found if key in known]
-        self._interface.drop(left)
-        return [key for key in left if has_session(seen.get(key))]
+        seen = self._interface.handshakes() or {}
+        found = unknown_to_relays(view.members, before, relayed, seen)
+        used = [key for key in found if has_session(seen.get(key))]
+        # WireGuard would wait for up to 5 s if it has just tried a handshake through the relay.
+        direct = self._target.wireguard_keys(before.keys() - relayed.keys()).values()
+        used += [key for key in direct if key in seen and seen[key].sent and not has_session(seen[key])]
+        self._interface.drop((*found, *used))
+        self._trials.forget((*found, *direct))
+        return used
 
     def in_use(self) -> list[bytes]:
         """All peers but those that are reached through a relay and have no session."""
@@ -178,9 +184,9 @@ class Tunnels:
         self._hear_answers(seen, now)
         due = self._trials.due(now)
         anew = self._target.try_next({key: self._trials.open[key] for key in due}, now) if due else []
-        self._interface.drop(anew)
         view = self._target.view
-        self._target.knock(self._udp.ask(view, self._trials.silent.keys(), seen, now), now)
+        for key, packet in self._udp.ask(view, self._trials.silent.keys(), seen, now).items():
+            self._test_udp(key, packet, now)
         self._interface.greet(self._udp.reminders(view, self._interface.planned, seen, now))
         self._interface.greet(strayed(view, self._target.relayed, seen, self._interface.planned))
         self._interface.greet(uncalled(view, seen), anew=True)
@@ -190,13 +196,26 @@ class Tunnels:
         told = m.HandshakesSeen(self._mesh, seen), *self._silences(seen, now), *self._talkers(talked, now), *remembered
         return list(told), anew
 
+    def _test_udp(self, key: NodeKey, packet: bytes, now: float) -> None:
+        """The member takes the source of this packet for this node's endpoint. If that is another port than
+        WireGuard's, a relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel
+        from TCP to UDP too early."""
+        endpoints = self._target.published(key, now)
+        if key in self._target.by_tcp or not self._relay.can_pass_on:
+            self._underlay.knock(packet, endpoints)
+        else:
+            for endpoint in endpoints:
+                self._relay.send(packet, endpoint)
+
     def _hear_answers(self, seen: Mapping[bytes, Handshake], now: float) -> None:
         """Find out which members answer by UDP."""
         target, probes = self._target, self._relay.probes
         ages = [each.age for each in seen.values() if each.age is not None and not _is_here(each.endpoint)]
         if ages:
             self._udp.shaken(now - min(ages))
-        for endpoint, packet in self._underlay.answers():
+        answers = [*self._underlay.answers(), *self._relay.answers]
+        self._relay.answers.clear()
+        for endpoint, packet in answers:
             key = self._udp.hear(packet, now)
             if key is None:
                 continue

@@ -47,6 +47,7 @@ class Interface:
         self.planned: Mapping[bytes, WgPeer] = {}
         """The configuration of each peer in the last plan. If the endpoint has changed since, WireGuard has the newer
         one."""
+        self._dropped: set[bytes] = set()
         self.operations = Counter(dict.fromkeys(KINDS.values(), 0))
         """How often each kind of operation was carried out."""
 
@@ -85,9 +86,12 @@ class Interface:
         try:
             known = self._known if self._known is not None else Simulated(backend.read())
             configured = {key: peer.endpoint for key, peer in self.planned.items() if peer.endpoint is not None}
+            removals = tuple(RemovePeer(key) for key in sorted(self._dropped & known.peers.keys()))
+            self._dropped.clear()
+            known.apply(removals)
             operations = plan(known, target, configured)
             new = [key for key in target.peers if key not in known.peers]
-            backend.apply(operations)
+            backend.apply((*removals, *operations))
         except LocalError as error:
             self._known = None
             if error.problem.code == "device-gone":
@@ -102,24 +106,12 @@ class Interface:
         return operations, new
 
     def drop(self, keys: Iterable[bytes]) -> None:
-        """Remove these peers. The next plan adds them again, and only then do they start a handshake at once."""
-        gone = tuple(RemovePeer(key) for key in keys if key in self.peers)
-        if self.backend is None or self._known is None or not gone:
-            return
-        try:
-            self.backend.apply(gone)
-            self._known.apply(gone)
-        except LocalError:
-            self._known = None
+        """The next change removes these peers and adds them again. Only then do they start a handshake at once."""
+        self._dropped.update(keys)
 
-    def renew(self, key: bytes) -> bool:
-        """Remove this peer, so that the next plan adds it again. Returns False if this node cannot dial it. Then
-        nothing is done, because the other end has to start the handshake."""
-        planned = self.planned.get(key)
-        if planned is None or planned.endpoint is None:
-            return False
-        self.drop([key])
-        return True
+    def can_dial(self, key: bytes) -> bool:
+        """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
+        return key in self.planned and self.planned[key].endpoint is not None
 
     def is_unchanged(self, backend: Backend) -> bool:
         """Read the interface. Returns whether it is still as planned."""

@@ -13,13 +13,14 @@ from ipaddress import IPv4Address, IPv6Address
 from actors.device_relay import WireGuardPort
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
+from smeg.device.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
 from smeg.documents.endpoints import Endpoint
 from smeg.messages.paths import LOCALHOST
 
 MAPPED = 120.0
 """seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
-KNOCKS_FROM, RESPONSE = 61000, 92
-"""The port from which hosts are asked whether UDP gets through, and the size of an answer in bytes."""
+KNOCKS_FROM = 61000
+"""The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
 FIRST_DRAWN = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
 
@@ -141,6 +142,13 @@ class Internet:
         other = self._places.get(to.host)
         return self._enter(site, to, source, now) if other is None else self._arrive(site, other, to.port, source)
 
+    def answers(self, name: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
+        """The response to a handshake initiation with its source, if packets get through both ways."""
+        found = self.send(name, port, to)
+        if found is None or self.send(*found) is None:
+            return []
+        return [(to, (RESPONSE + bytes(4) + initiation[4:8]).ljust(RESPONSE_BYTES, b"\0"))]
+
     def _enter(self, site: Site, to: Endpoint, source: Endpoint, now: float) -> tuple[str, int, Endpoint] | None:
         """Like `send`, for a packet to a NAT, if there is one at this address."""
         nat = self._nats.get(to.host)
@@ -185,6 +193,9 @@ class SimulatedPort(NoPort):
         return iter(arrived)
 
     def send(self, payload: bytes, to: Endpoint) -> None:
+        if payload[:4] == INITIATION:
+            self._arrived += self._internet.answers(self._name, self._port, payload, to)
+            return
         found = self._internet.send(self._name, self._port, to)
         there = self._internet.ports.get(found[:2]) if found is not None else None
         if found is not None and there is not None:
@@ -215,12 +226,8 @@ class InternetUnderlay(LiteralUnderlay):
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
     def knock(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
-        """Simulates the answers to the first packet of a handshake. Every host that gets the packet answers with the
-        index in it."""
         for place in places:
-            found = self._internet.send(self._site.name, KNOCKS_FROM, place)
-            if found is not None and self._internet.send(found[0], found[1], found[2]) is not None:
-                self._answers.append((place, (b"\x02".ljust(8, b"\0") + packet[4:8]).ljust(RESPONSE, b"\0")))
+            self._answers += self._internet.answers(self._site.name, KNOCKS_FROM, packet, place)
 
     def beside(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._internet)

@@ -194,9 +194,8 @@ class MemberEndpoints:
                 trial.at = inf
             elif member.key in relayed:
                 # Only another handshake can help. If the relay itself is silent, another endpoint is tried for it.
-                at_relay = self._of(view.members[relayed[member.key]], view, now)
-                if at_relay is not None and trial.choose([at_relay], now) is not None:
-                    anew.append(key)
+                trial.retry(now)
+                anew.append(key)
             elif self._try_next(member, trial, view, now):
                 anew.append(key)
         return anew

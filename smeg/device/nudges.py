@@ -19,6 +19,8 @@ SECOND_NUDGE = 1.5
 5 s."""
 NEW_SECOND_NUDGE = 0.5
 """The same for a node that has just started: the others may have tried to reach it before it was ready."""
+MOVED_NUDGE = 0.3
+"""The same for a tunnel with a new relay: the other end may not notice the change."""
 
 
 class Nudges:

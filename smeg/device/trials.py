@@ -22,6 +22,10 @@ FIRST = 2.0
 times below are for a fast line. On a slow line `slack` is added."""
 EACH = 1.0
 """seconds that every further endpoint has to answer."""
+RELAYED_RETRIES = 5
+"""handshakes through a relay that follow each other without a pause."""
+NOTICED = 0.2
+"""seconds from the first packet until the actor reads WireGuard's state."""
 APART = 0.5
 """seconds between the attempts of the two ends, because handshakes that cross undo each other for 5 s."""
 PAUSE, LONGEST_PAUSE = 5.0, 60.0
@@ -64,6 +68,14 @@ class Trial:
     """Whether the other end tries first."""
     mistaken: bool = False
     """Whether the suspicion may be wrong. The next attempt will show it."""
+    retries: int = 0
+
+    def retry(self, now: float) -> None:
+        """Repeat the handshake through a relay. It may have been lost because the relays did not agree on the path."""
+        self.told = True
+        self.mistaken &= not self.retries
+        self.retries += 1
+        self.at = now + APART * self.second + (EACH if self.retries < RELAYED_RETRIES else self.pauses.failed(now))
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None if all have been tried lately."""
@@ -82,7 +94,10 @@ class Trial:
 class Trials:
     """The tunnels of one interface, by WireGuard key. Times are monotonic seconds."""
 
-    def __init__(self, slack: Slack[bytes] | None = None) -> None:
+    def __init__(self, own: bytes, slack: Slack[bytes] | None = None) -> None:
+        """`own`: this node's WireGuard key."""
+        self._own = own
+        self._relayed: Container[bytes] = ()
         self._slack = slack or Slack[bytes]()
         self.open: dict[bytes, Trial] = {}
         self._seen: Mapping[bytes, Handshake] = {}
@@ -92,12 +107,13 @@ class Trials:
         self._busy_until = inf
         """When to look again because something was sent. `inf` if nothing was."""
 
-    def begin(self, peers: Mapping[bytes, Endpoint | None], own: bytes, now: float) -> None:
-        """New peers were made to shake hands at these endpoints. `own` is this node's WireGuard key."""
+    def begin(self, peers: Mapping[bytes, Endpoint | None], now: float) -> None:
+        """New peers were made to shake hands at these endpoints."""
         for key, endpoint in peers.items():
             if endpoint is not None and key not in self.open:
-                first = now + FIRST + (APART if own > key else 0.0)
-                self.open[key] = Trial(now, first, tried={endpoint: now}, second=own > key)
+                second = self._own > key
+                first = now + (EACH if key in self._relayed else FIRST) + APART * second
+                self.open[key] = Trial(now, first, tried={endpoint: now}, second=second)
 
     def again(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
         """These peers were removed and made again, to shake hands at other endpoints."""
@@ -122,11 +138,18 @@ class Trials:
         for trial in self.open.values():
             trial.at = min(trial.at, now)
 
-    def keep(self, peers: Mapping[bytes, object]) -> None:
-        """Forget all peers but these, which are on the interface."""
+    def keep(self, peers: Mapping[bytes, object], relayed: Container[bytes]) -> None:
+        """Forget all peers but these, which are on the interface. `relayed`: those behind relays."""
+        self._relayed = relayed
         for known in (self.open, self._unanswered, self._trusted):
             for key in known.keys() - peers.keys():
                 known.pop(key, None)
+
+    def forget(self, keys: Iterable[bytes]) -> None:
+        """These tunnels take another path now, so earlier failures do not count."""
+        for key in keys:
+            self.open.pop(key, None)
+            self._unanswered.pop(key, None)
 
     def doubt(self, keys: Iterable[bytes], now: float) -> None:
         """Other members say that these tunnels do not answer: try them."""
@@ -151,10 +174,15 @@ class Trials:
                 self._unanswered.pop(key, None)
             elif sends:
                 self._unanswered.setdefault(key, now)
+            if key in talked and key in self._relayed and key not in self.open and not has_session(tunnel):
+                # A packet has started a handshake. If the other end has started one too, both fail.
+                self.open[key] = Trial(
+                    now, now + EACH - NOTICED + APART * (self._own > key), now, second=self._own > key
+                )
         for key, since in self._unanswered.items():
             due = since + (SURE if now < self._trusted.get(key, -inf) else SUSPECT) + self._slack.of(key)
             if key not in self.open and now >= due:
-                self.open[key] = Trial(since, now, counts_from=now, mistaken=True)
+                self.open[key] = Trial(since, now, counts_from=now, second=self._own > key, mistaken=True)
             elif key not in self.open:
                 self._busy_until = min(self._busy_until, due)
         return [key for key in over if key in seen]

@@ -1,7 +1,7 @@
 """Tests with which members UDP works, and notices when it works with none.
 
-A member is sent the first packet of a handshake from another port than WireGuard's, which changes no session. An answer
-shows that packets get through both ways. These members are asked:
+A member is sent the first packet of a handshake that is never completed, so it changes no session. An answer shows that
+packets get through both ways. These members are asked:
 
 - some other peers when a tunnel falls silent. If none answers, the fault is near this host.
 - members with several endpoints, if this node has just started and nobody answers. They are asked at all endpoints.

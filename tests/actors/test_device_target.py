@@ -10,11 +10,12 @@ from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
 from smeg.device.desired_state import View
 from smeg.device.trials import Trial
+from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.model.device import Handshake
 from smeg.model.members import Members
-from tests.builders import WALL, Desk, MadeMesh
+from tests.builders import WALL, Desk, MadeMesh, grant
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
@@ -71,3 +72,16 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
     made.try_next({OTHER.wireguard_key: trial}, 1.0)
     assert chosen(made) == DEAD
     assert not made.hear(m.MembersFoundAt(HOME.id, 1, {curve: found})), "this is no news"
+
+
+def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
+    """Clients have no endpoints to probe, so they would count as silent for ever."""
+    own, client = (HOME.founder(name, serial=3 + n, given=grant(Role.CLIENT)) for n, name in enumerate("ab"))
+    desk = Desk(HOME.id)
+    for node in (own, client, OTHER):
+        desk.take(node.documents())
+    made = Target(
+        View(HOME.id, own.key, desk.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
+    )
+    made.hear(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
+    assert made.view.silent == {OTHER.key}

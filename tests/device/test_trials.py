@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.trials import EACH, FIRST, LONGEST_PAUSE, SUSPECT, Trials
+from smeg.device.trials import EACH, FIRST, LONGEST_PAUSE, NOTICED, SUSPECT, Trials
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import Handshake
 from smeg.model.round_trip import UNKNOWN, RoundTrip
@@ -23,7 +23,7 @@ class Tunnel:
     """A device with one peer. Only some endpoints of the peer answer."""
 
     answering: set[Endpoint]
-    trials: Trials = field(default_factory=Trials)
+    trials: Trials = field(default_factory=lambda: Trials(OWN))
     now: float = 0.0
     shaken_at: float | None = None
     received: int = 0
@@ -55,7 +55,7 @@ class Tunnel:
 def new(answering: set[Endpoint]) -> Tunnel:
     tunnel = Tunnel(answering)
     tunnel.make(PLACES[0])
-    tunnel.trials.begin({PEER: PLACES[0]}, OWN, 0.0)
+    tunnel.trials.begin({PEER: PLACES[0]}, 0.0)
     return tunnel
 
 
@@ -111,8 +111,8 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
 def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second: bool) -> None:
     slack = Slack[bytes]()
     slack.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN)
-    trials = Trials(slack)
-    trials.begin({PEER: PLACES[0]}, b"c" * 32 if second else OWN, 0.0)
+    trials = Trials(b"c" * 32 if second else OWN, slack)
+    trials.begin({PEER: PLACES[0]}, 0.0)
     assert trials.due(EACH + seconds) == []
     # The handshake was answered in time. From now on, each packet is answered with the same delay.
     for tenth in range(1, 200):
@@ -126,3 +126,24 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
     tunnel = new({PLACES[0]})
     tunnel.run(FIRST + 1.0)
     assert tunnel.trials.next_look() is None
+
+
+def retries_through_a_relay(own: bytes) -> list[float]:
+    """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
+    trials, found = Trials(own), []
+    trials.keep({PEER: None}, relayed={PEER})
+    unanswered = {PEER: Handshake(PLACES[0], None, 0, 148)}
+    trials.hear(unanswered, NOTICED, talked={PEER})
+    while (now := trials.next_look()) < 60.0:
+        trials.hear(unanswered, now)
+        for key in trials.due(now):
+            trials.open[key].retry(now)
+            found.append(round(now, 1))
+    return found
+
+
+def test_a_lost_handshake_through_a_relay_is_soon_repeated_by_the_two_ends_at_different_times() -> None:
+    lower, higher = retries_through_a_relay(OWN), retries_through_a_relay(b"c" * 32)
+    assert lower[:3] == [1.0, 2.0, 3.0]
+    assert lower[0] < higher[0] < lower[1]
+    assert len(lower) < 10, "then the pauses grow"
