@@ -32,6 +32,14 @@ main()
 """
 
 
+IMPATIENT = """
+import smeg.api.main, smeg.api.serving
+smeg.api.serving.IDLE_SECONDS = 0.2
+smeg.api.main.main()
+"""
+"""`smeg-api` with a short timeout for idle connections."""
+
+
 class Service:
     def __init__(self, folder: Path, port: int, log: Path) -> None:
         self.folder = folder
@@ -72,13 +80,16 @@ class Service:
 
 
 @contextmanager
-def api_service(folder: Path, socket: Path, *argv: str, user: tuple[int, int] | None = None) -> Iterator[Service]:
+def api_service(
+    folder: Path, socket: Path, *argv: str, user: tuple[int, int] | None = None, script: str = ""
+) -> Iterator[Service]:
     """Runs `smeg-api` until the block ends, and checks that it has written no traceback. `user` is a user ID and a
-    group ID. If it is None, they are those of this process."""
+    group ID. If it is None, they are those of this process. `script` is run instead of the program."""
     folder.mkdir(exist_ok=True)
     log = folder / "api.log"
     token = str(folder / "api.token")
     program = [str(PROGRAMS / "smeg-api")] if user is None else [sys.executable, "-c", AS_ANOTHER, *map(str, user)]
+    program = [sys.executable, "-c", script] if script else program
     command = [*program, "--socket", str(socket), "--port", "0", "--token-file", token, *argv]
     with log.open("wb") as out:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import http.client
 import json
-import os
 import shutil
 import stat
 import subprocess
@@ -14,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
 from tests.loopback import PROGRAMS, Daemon, end_at_last, form_mesh
@@ -37,6 +37,13 @@ def daemons(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
 @pytest.fixture(scope="module")
 def api(daemons: list[Daemon], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
     with api_service(tmp_path_factory.mktemp("service"), daemons[0].socket) as service:
+        yield service
+
+
+@pytest.fixture(scope="module")
+def second(daemons: list[Daemon], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
+    """The API of the second daemon."""
+    with api_service(tmp_path_factory.mktemp("second"), daemons[1].socket) as service:
         yield service
 
 
@@ -120,17 +127,16 @@ def test_a_body_may_have_any_unicode_encoding_and_what_is_no_json_is_explained(a
     assert answer["error"]["message"].startswith("body: is not valid JSON at character")
 
 
-def test_a_mesh_is_made_joined_and_left(api: Service, daemons: list[Daemon]) -> None:
+def test_a_mesh_is_made_joined_and_left(api: Service, second: Service, daemons: list[Daemon]) -> None:
     status, made = api.ask("POST", "/api/v2/meshes", {"name": "rome"})
     assert (status, made["mesh"]["name"]) == (201, "rome")
     status, invite = api.ask("POST", "/api/v2/meshes/rome/invites?qr=true", {"expires": 600})
     assert status == 201
     assert invite["qr"].startswith("<svg")
-    with api_service(api.folder / "second", daemons[1].socket) as second:
-        status, joined = second.ask("POST", "/api/v2/meshes/join", {"token": invite["token"]})
-        assert (status, joined["mesh"]) == (201, made["mesh"])
-        wait_for("it is a member", lambda: "d1" in daemons[0].members("rome"), 10)
-        assert second.ask("DELETE", "/api/v2/meshes/rome")[0] == 200
+    status, joined = second.ask("POST", "/api/v2/meshes/join", {"token": invite["token"]})
+    assert (status, joined["mesh"]) == (201, made["mesh"])
+    wait_for("it is a member", lambda: "d1" in daemons[0].members("rome"), 10)
+    assert second.ask("DELETE", "/api/v2/meshes/rome")[0] == 200
     assert "rome" not in daemons[1].meshes()
     assert api.ask("DELETE", "/api/v2/meshes/rome")[1]["keys"]
     status, answer = api.ask("DELETE", "/api/v2/meshes/rome")
@@ -247,7 +253,7 @@ def _streams(api: Service) -> bool:
         connection.close()
 
 
-def test_the_predecessors_paths_answer_in_its_form(api: Service, daemons: list[Daemon]) -> None:
+def test_the_predecessors_paths_answer_in_its_form(api: Service, second: Service, daemons: list[Daemon]) -> None:
     (mesh,) = [mesh for mesh in api.get("/api/v1/meshes") if mesh["meshid"] == daemons[0].meshes()["paris"]["id"]]
     assert mesh == _timeless(api.get(f"/api/v1/mesh/{mesh['meshid']}"), mesh)
     row = daemons[0].members("paris")["d1"]
@@ -262,14 +268,13 @@ def test_the_predecessors_paths_answer_in_its_form(api: Service, daemons: list[D
     assert (status, set(made)) == (200, {"meshid", "notes"})
     assert [node["alias"] for node in api.get(f"/api/v1/mesh/{made['meshid']}")["nodes"].values()] == ["web"]
     token = daemons[0].invite(made["meshid"])
-    with api_service(api.folder / "third", daemons[1].socket) as third:
-        asked = {"bootstrap": token, "meshid": made["meshid"]}
-        assert third.ask("POST", "/api/v1/mesh/join", asked) == (200, {"status": "success"})
-        asked = {"bootstrap": "192.0.2.1:4000", "meshid": made["meshid"]}
-        status, refused = third.ask("POST", "/api/v1/mesh/join", asked)
-        assert status == 400
-        assert "token" in refused["error"]
-        third.ask("DELETE", f"/api/v2/meshes/{made['meshid']}")
+    asked = {"bootstrap": token, "meshid": made["meshid"]}
+    assert second.ask("POST", "/api/v1/mesh/join", asked) == (200, {"status": "success"})
+    asked = {"bootstrap": "192.0.2.1:4000", "meshid": made["meshid"]}
+    status, refused = second.ask("POST", "/api/v1/mesh/join", asked)
+    assert status == 400
+    assert "token" in refused["error"]
+    second.ask("DELETE", f"/api/v2/meshes/{made['meshid']}")
     assert "wireguardPort" in api.ask("POST", "/api/v1/mesh/create", {"port": 4000})[1]["error"]
     assert api.ask("GET", "/api/v1/mesh/nowhere")[0] == 404
     assert api.ask("DELETE", f"/api/v2/meshes/{made['meshid']}")[0] == 200
@@ -306,33 +311,27 @@ def test_a_daemon_that_does_not_run_is_said_and_waited_for(tmp_path: Path) -> No
 
 
 def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one(tmp_path: Path) -> None:
-    with api_service(tmp_path, tmp_path / "none") as api:
-        first = api.token
-    with api_service(tmp_path, tmp_path / "none") as api:
-        assert api.token == first
     file = tmp_path / "api.token"
+    first = read_or_make_token(file).reveal()
+    assert read_or_make_token(file).reveal() == first == file.read_bytes().strip()
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     file.chmod(0o644)
-    assert "accessible to other users" in _fails("--token-file", str(file))
+    with pytest.raises(LocalError, match="accessible to other users"):
+        read_or_make_token(file)
     file.chmod(0o600)
     file.write_text("short\n")
-    assert "32 to 512" in _fails("--token-file", str(file))
+    with pytest.raises(LocalError, match="32 to 512"):
+        read_or_make_token(file)
 
 
 def test_it_listens_only_where_the_token_is_safe(tmp_path: Path) -> None:
-    said = _fails("--token-file", str(tmp_path / "token"), "--listen", "0.0.0.0")
-    assert "unencrypted" in said
-    assert not (tmp_path / "token").exists()
-
-
-def _fails(*argv: str) -> str:
-    done = subprocess.run(
-        [PROGRAMS / "smeg-api", *argv], capture_output=True, text=True, timeout=60, check=False, env=dict(os.environ)
-    )
+    command = [PROGRAMS / "smeg-api", "--token-file", tmp_path / "token", "--listen", "0.0.0.0"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 1
     assert done.stderr.startswith("error: ")
+    assert "unencrypted" in done.stderr
     assert "\nhint: " in done.stderr
-    return done.stderr
+    assert not (tmp_path / "token").exists()
 
 
 def test_a_second_admin_is_made_and_may_invite_until_that_is_taken_back(api: Service, daemons: list[Daemon]) -> None:

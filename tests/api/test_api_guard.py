@@ -22,7 +22,7 @@ from smeg.api.main import known_hosts, local_names
 from smeg.api.rates import Bucket
 from smeg.api.serving import MAX_CONNECTIONS
 from smeg.documents.keys import Secret
-from tests.api.api_service import Service, api_service
+from tests.api.api_service import IMPATIENT, Service, api_service
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.nodes import PATIENCE
 
@@ -210,13 +210,14 @@ def test_what_is_no_http_and_too_long_a_head_are_refused(api: Service) -> None:
     assert api.get(PATH) == {"meshes": []}
 
 
-def test_a_connection_on_which_nothing_whole_comes_is_closed(api: Service) -> None:
-    silent = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
-    half = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
-    half.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n")
-    with silent, half:
-        assert silent.recv(1) == b""
-        assert half.recv(1) == b""
+def test_a_connection_without_a_complete_request_is_closed(tmp_path: Path, daemon: CannedDaemon) -> None:
+    with api_service(tmp_path, daemon.path, script=IMPATIENT) as api:
+        silent = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
+        half = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
+        with silent, half:
+            half.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n")
+            assert silent.recv(1) == b""
+            assert half.recv(1) == b""
 
 
 def test_who_holds_connections_in_silence_keeps_nobody_out(api: Service) -> None:

@@ -16,15 +16,14 @@ from actors.daemon import main as node
 from scenarios.run import main as scenario
 from smeg.api.main import main as api
 from smeg.cli.main import main as cli
-from smeg.cli.old_names import ARGUMENTS, COMMANDS, GONE
 
 ROOT = Path(__file__).parents[2]
 PROGRAMS: dict[str, click.Command] = {"smeg-cli": cli, "smeg-node": node, "smeg-api": api, "smeg-scenario": scenario}
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 CODE = re.compile(r"^```\w*\n(.*?)^```|`([^`\n]+)`", re.MULTILINE | re.DOTALL)
 CALL = re.compile(rf"\b({'|'.join(PROGRAMS)}) +([^\n`|;&#>…]*)")
-OLD = {*COMMANDS, *ARGUMENTS, *GONE}
-"""Commands for which some pages show the predecessor's options."""
+RELEVANT = re.compile(rf"{'|'.join(PROGRAMS)}|docs/")
+"""A text without this names neither a command nor a page."""
 
 
 def calls(text: str) -> Iterator[tuple[str, list[str]]]:
@@ -55,7 +54,9 @@ def mistake(program: str, words: list[str]) -> str:
 def test_commands_of_a_page_exist(page: Path) -> None:
     code = "\n".join(block or span for block, span in CODE.findall(page.read_text()))
     wrong = [
-        f"{program} {' '.join(words)}: {said}" for program, words in calls(code) if (said := mistake(program, words))
+        f"{program} {' '.join(words)}: {problem}"
+        for program, words in calls(code)
+        if (problem := mistake(program, words))
     ]
     assert wrong == []
 
@@ -74,16 +75,21 @@ def text_of(node: ast.AST) -> str:
 def test_commands_and_pages_in_messages_and_help_texts_exist() -> None:
     wrong, pages = [], set()
     for file in [path for top in ("smeg", "actors", "scenarios") for path in (ROOT / top).rglob("*.py")]:
-        tree = ast.parse(file.read_text())
-        docstrings = {each.value for each in ast.walk(tree) if isinstance(each, ast.Expr)}
-        for each in ast.walk(tree):
+        source = file.read_text()
+        if not RELEVANT.search(source):
+            continue
+        nodes = list(ast.walk(ast.parse(source)))
+        docstrings = {each.value for each in nodes if isinstance(each, ast.Expr)}
+        for each in nodes:
             text = text_of(each)
+            if not RELEVANT.search(text):
+                continue
             pages |= set(re.findall("smeg-cli manual ([a-z-]+)", text))
             if file.is_relative_to(ROOT / "smeg") and each not in docstrings and re.search(r"docs/[a-z-]+\.md", text):
                 wrong.append(f"{file.relative_to(ROOT)}: {text}: only a copy of the repository has this page")
             for program, words in calls("\n".join(re.findall(r"`([^`]+)`", text))):
-                if said := mistake(program, words):
-                    wrong.append(f"{file.relative_to(ROOT)}: {program} {' '.join(words)}: {said}")
+                if problem := mistake(program, words):
+                    wrong.append(f"{file.relative_to(ROOT)}: {program} {' '.join(words)}: {problem}")
     assert wrong == []
     assert pages >= {"dns", "configuration", "scenarios"}
     for page in pages:
