@@ -153,7 +153,7 @@ def test_every_node_has_a_place_of_its_own(browser: Browser, bare: Page, meshes:
     members = [
         [
             {"id": f"{'b' if bridge else at}-{place}", "client": client > 0 and not bridge, "bridge": bridge,
-             "carrier": f"{'b' if client <= len(nodes) and nodes[client - 1][1] else at}-{client - 1}"}
+             "relay": f"{'b' if client <= len(nodes) and nodes[client - 1][1] else at}-{client - 1}"}
             for place, (client, bridge) in enumerate(nodes)
         ]
         for at, nodes in enumerate(meshes)
@@ -163,8 +163,8 @@ def test_every_node_has_a_place_of_its_own(browser: Browser, bare: Page, meshes:
     found = bare.evaluate(
         """async ([meshes, ghosts]) => {
           const { layout } = await import("/layout.js");
-          const { places, hubs } = layout(meshes, ghosts.map((one) => ({ ...one, bridges: new Set() })));
-          return [[...places], hubs.map((hub) => [hub.x, hub.y, hub.radius])];
+          const { positions, hubs } = layout(meshes, ghosts.map((one) => ({ ...one, bridges: new Set() })));
+          return [[...positions], hubs.map((hub) => [hub.x, hub.y, hub.radius])];
         }""",
         [drawn, beyond],
     )

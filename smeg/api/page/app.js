@@ -1,7 +1,7 @@
 // The page: gets data from the API, keeps it in a World, and shows it as a picture, a table, node details and events.
 
 import { showAttention } from "./attention.js";
-import { Client, keepToken, knownToken } from "./client.js";
+import { Client, storeToken, storedToken } from "./client.js";
 import { showDetail, showEvents } from "./detail.js";
 import * as dialogs from "./dialogs.js";
 import { exits } from "./exits.js";
@@ -15,18 +15,18 @@ import { rules } from "./rules.js";
 import { shares } from "./shares.js";
 import { STATES } from "./signs.js";
 import { NARROW, Table } from "./table.js";
-import { byId, count, h, reason } from "./words.js";
-import { World, wayBetween } from "./world.js";
+import { byId, count, errorText, h } from "./words.js";
+import { World, pathBetween } from "./world.js";
 
-const EVERY = 5000; // milliseconds between two refreshes; doubled for thousands of nodes
-const AGAIN = 2000; // milliseconds until the event stream is opened again
-const LATER = 400; // milliseconds from an event to the refresh, because several events often come together
+const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes; doubled for thousands of nodes
+const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened again
+const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because several events often come together
 
 const world = new World();
 const view = { mesh: null, chosen: null };
 let client = null;
 let timer = 0;
-let turn = 0; // the number of the last refresh; answers to earlier ones are dropped
+let lastRefresh = 0; // the number of the last refresh; answers to earlier ones are dropped
 
 const graph = new Graph(byId("graph"), {
   onchoose: choose,
@@ -38,52 +38,55 @@ const table = new Table(byId("table"), { onchoose: choose });
 
 async function refresh() {
   clearTimeout(timer);
-  const mine = ++turn;
+  const current = ++lastRefresh;
   try {
     const [status, routes] = await Promise.all([client.get("/status"), client.get("/routes")]);
     const { meshes } = status;
     const members = await Promise.all(
       meshes.map((mesh) => client.get(`/meshes/${mesh.id}/members`).catch(() => ({ members: [] }))),
     );
-    if (mine !== turn) return;
-    world.take(status, meshes, members, routes.routes, Date.now());
+    if (current !== lastRefresh) return;
+    world.update(status, meshes, members, routes.routes, Date.now());
     if (view.mesh && !meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
     show();
   } catch (error) {
     if (error.status === 401) return restart("This token is wrong.");
     frame.showLive(false, error.message);
   }
-  timer = setTimeout(refresh, document.hidden ? 6 * EVERY : world.nodes.size > 1000 ? 2 * EVERY : EVERY);
+  timer = setTimeout(
+    refresh,
+    document.hidden ? 6 * REFRESH_INTERVAL : world.nodes.size > 1000 ? 2 * REFRESH_INTERVAL : REFRESH_INTERVAL,
+  );
 }
 
-async function follow() {
-  let place = "";
-  const mine = client;
-  while (client === mine) {
+async function followEvents() {
+  let lastEventId = "";
+  const current = client;
+  while (client === current) {
     try {
-      for await (const { kind, id, data } of mine.events(place)) {
-        place = id ?? place;
+      for await (const { kind, id, data } of current.events(lastEventId)) {
+        lastEventId = id ?? lastEventId;
         frame.showLive(kind !== "away", kind === "away" ? data.message : "");
-        if (kind === "there") place ||= `${data.run}:${data.next - 1}`;
+        if (kind === "there") lastEventId ||= `${data.run}:${data.next - 1}`;
         if (kind === "there" || kind === "away") continue;
-        world.happened(data);
+        world.addEvent(data);
         document.dispatchEvent(new CustomEvent("happened", { detail: data }));
         graph.pulse(data.node);
         showEvents(byId("events"), world.events, (found) => choose(found, false));
         clearTimeout(timer);
-        timer = setTimeout(refresh, LATER);
+        timer = setTimeout(refresh, EVENT_DELAY);
       }
     } catch (error) {
       frame.showLive(false, error.message);
     }
-    await new Promise((done) => setTimeout(done, AGAIN));
+    await new Promise((done) => setTimeout(done, RECONNECT_DELAY));
   }
 }
 
 // Showing data.
 
 function show() {
-  frame.showTabs(world, view.mesh, only);
+  frame.showTabs(world, view.mesh, selectMesh);
   showAttention(world.status, showAbsent);
   byId("invite").disabled = !world.meshes.length;
   frame.showChips(world, view.mesh, table.states, toggle);
@@ -98,11 +101,11 @@ function show() {
     make: () => dialogs.makeMesh(client, changed),
     join: () => dialogs.join(client, changed),
   });
-  const said = world.meshes.map((mesh) => `${mesh.name}: ${mesh.alive} of ${mesh.members} members alive`);
-  byId("graph").setAttribute("aria-label", said.join("; ") || "This node is not in a mesh");
+  const summary = world.meshes.map((mesh) => `${mesh.name}: ${mesh.alive} of ${mesh.members} members alive`);
+  byId("graph").setAttribute("aria-label", summary.join("; ") || "This node is not in a mesh");
 }
 
-function only(mesh) {
+function selectMesh(mesh) {
   view.mesh = mesh;
   show();
 }
@@ -138,8 +141,8 @@ function detail() {
 }
 
 function actions(node) {
-  const button = (words, act, kind = null) => h("button", { type: "button", class: kind, onclick: act }, words);
-  const dialog = (words, open, kind) => button(words, () => open(client, world, node, changed), kind);
+  const button = (text, act, kind = null) => h("button", { type: "button", class: kind, onclick: act }, text);
+  const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
   if (node.marks.has("self"))
     return [
       dialog("Alias, description…", members.rename),
@@ -149,10 +152,10 @@ function actions(node) {
     ];
   const mesh = world.meshes.find((one) => node.rows.has(one.id));
   return [
-    button("Path from here", () => way(world.self?.id, node.id)),
+    button("Path from here", () => showPath(world.self?.id, node.id)),
     button("Ping", () => ping(node)),
     dialog("Rights…", members.rights),
-    button("Make admin…", () => tried(members.admins(client, world, mesh, changed, node.id))),
+    button("Make admin…", () => toastOnError(members.admins(client, world, mesh, changed, node.id))),
     dialog("Evict…", members.evict, "danger"),
   ];
 }
@@ -162,49 +165,49 @@ function remove(device, own) {
   else members.evictDevice(client, device, changed);
 }
 
-// Shows why something did not work that began outside of a dialog.
-const tried = (work) => work.catch((error) => toast(reason(error)));
+// For actions outside of a dialog, which have no place of their own for errors.
+const toastOnError = (work) => work.catch((error) => toast(errorText(error)));
 
 // Actions of the user.
 
 function choose(id, second = false) {
   if (second && id && view.chosen && id !== view.chosen) {
-    way(view.chosen, id);
+    showPath(view.chosen, id);
     return;
   }
   view.chosen = world.nodes.has(id) ? id : null;
   graph.chosen = view.chosen;
-  noWay();
+  clearPath();
   table.choose(view.chosen);
   detail();
   if (view.chosen && NARROW.matches) byId("detail").scrollIntoView({ behavior: "smooth" });
 }
 
-function noWay() {
-  graph.way = [];
+function clearPath() {
+  graph.highlightedPath = [];
   byId("way").hidden = true;
   graph.draw();
 }
 
 // For a path from this node, the daemon knows each step. Other paths are worked out from the members and their peers.
-async function way(from, to) {
+async function showPath(from, to) {
   if (!from || from === to) return;
-  let ids = wayBetween(world, from, to);
+  let ids = pathBetween(world, from, to);
   let steps = [];
-  let tries = [];
-  let said = "worked out from the members that this node knows";
+  let attempts = [];
+  let summary = "worked out from the members that this node knows";
   if (from === world.self?.id) {
     try {
       const found = await client.get(`/why?destination=${encodeURIComponent(world.nodes.get(to).first.address)}`);
       steps = found.steps;
-      said = found.reached ? "from the interfaces of this node" : found.problem;
-      tries = found.endpoints ?? [];
+      summary = found.reached ? "from the interfaces of this node" : found.problem;
+      attempts = found.endpoints ?? [];
       if (!found.reached) ids = null;
     } catch (error) {
-      said = error.message;
+      summary = error.message;
     }
   }
-  graph.way = ids ?? [];
+  graph.highlightedPath = ids ?? [];
   graph.draw();
   const names = (ids ?? [from, to]).map((id) => world.nodes.get(id).name);
   const list = steps.length
@@ -214,23 +217,23 @@ async function way(from, to) {
         steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule))),
       )
     : null;
-  const place = byId("way");
-  place.replaceChildren(
+  const panel = byId("way");
+  panel.replaceChildren(
     ...[
       h("b", {}, ids ? names.join(" → ") : `No path from ${names[0]} to ${names.at(-1)}`),
-      h("small", {}, said),
+      h("small", {}, summary),
       list,
-      tries.length && !ids ? answer(tries, ["endpoint", "by", "result"]) : null,
-      h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: noWay }, "×"),
+      attempts.length && !ids ? answer(attempts, ["endpoint", "by", "result"]) : null,
+      h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×"),
     ].filter(Boolean),
   );
-  place.hidden = false;
+  panel.hidden = false;
 }
 
 async function ping(node) {
   toast(`Pinging ${node.name} …`);
   try {
-    const answer = await client.ask("POST", "/pings", { node: node.first.address, count: 3 });
+    const answer = await client.request("POST", "/pings", { node: node.first.address, count: 3 });
     toast(
       answer.received
         ? `${node.name}: ${answer.received} of ${answer.sent} answers, ${answer.mean_ms} ms`
@@ -241,15 +244,15 @@ async function ping(node) {
   }
 }
 
-function changed(words) {
-  toast(words);
+function changed(text) {
+  toast(text);
   refresh();
 }
 
-function toast(words) {
-  const made = h("p", {}, words);
-  byId("toasts").append(made);
-  setTimeout(() => made.remove(), 6000);
+function toast(text) {
+  const element = h("p", {}, text);
+  byId("toasts").append(element);
+  setTimeout(() => element.remove(), 6000);
 }
 
 function invite() {
@@ -265,19 +268,19 @@ function mesh() {
   return world.meshes.find((one) => one.id === view.mesh) ?? world.meshes[0];
 }
 
-function more() {
+function showMenu() {
   const one = mesh();
-  const ofMesh = [
+  const meshItems = [
     ["Add a phone", "Or another device that has WireGuard but not smeg-node.", phone],
-    ["Admins", "Who can invite and evict.", () => tried(members.admins(client, world, one, changed))],
-    ["Rules", "Who may reach whom.", () => tried(rules(client, one))],
-    ["Exits", "Reach the internet through another member.", () => tried(exits(client, changed))],
-    ["Shared networks", "Reach an office through another member.", () => tried(shares(client, changed))],
-    ["Tokens", "Machines can still join with them.", () => tried(invitations.tokens(client, one, changed))],
+    ["Admins", "Who can invite and evict.", () => toastOnError(members.admins(client, world, one, changed))],
+    ["Rules", "Who may reach whom.", () => toastOnError(rules(client, one))],
+    ["Exits", "Reach the internet through another member.", () => toastOnError(exits(client, changed))],
+    ["Shared networks", "Reach an office through another member.", () => toastOnError(shares(client, changed))],
+    ["Tokens", "Machines can still join with them.", () => toastOnError(invitations.tokens(client, one, changed))],
     ["Leave a mesh", "This node removes its interface.", () => dialogs.leave(client, world.meshes, one.id, changed)],
   ];
   dialogs.menu([
-    ...(one ? ofMesh : []),
+    ...(one ? meshItems : []),
     ["Create a mesh", "This node becomes its first member.", () => dialogs.makeMesh(client, changed)],
     ["Join a mesh", "You need a code or a token from one of its members.", () => dialogs.join(client, changed)],
     [
@@ -285,16 +288,20 @@ function more() {
       "History, routes, configuration, and what keeps this machine from working.",
       () => lookUp(client, world.meshes, one?.id),
     ],
-    ["Reload the configuration", "smeg-node reads its file again, and keeps all tunnels.", () => tried(reload())],
+    [
+      "Reload the configuration",
+      "smeg-node reads its file again, and keeps all tunnels.",
+      () => toastOnError(reload()),
+    ],
     ["Sign out", "This page forgets its token.", () => restart()],
   ]);
 }
 
 async function reload() {
   dialogs.close();
-  const { changed: keys, restart: later } = await client.ask("POST", "/reload");
-  const words = keys.length ? `Changed: ${keys.join(", ")}` : "Nothing has changed";
-  changed(later.length ? `${words}. These need a restart: ${later.join(", ")}` : words);
+  const { changed: keys, restart: later } = await client.request("POST", "/reload");
+  const text = keys.length ? `Changed: ${keys.join(", ")}` : "Nothing has changed";
+  changed(later.length ? `${text}. These need a restart: ${later.join(", ")}` : text);
 }
 
 // Keyboard shortcuts, views, and the light and dark themes.
@@ -319,7 +326,7 @@ function recolour() {
   if (view.chosen) detail();
 }
 
-const PRESSED = {
+const SHORTCUTS = {
   "/": () => byId("search").focus(),
   g: () => byId("graph").focus(),
   l: () => byId("table").focus(),
@@ -327,7 +334,7 @@ const PRESSED = {
   t: theme,
   v: nextView,
   "?": dialogs.keys,
-  p: () => view.chosen && way(world.self?.id, view.chosen),
+  p: () => view.chosen && showPath(world.self?.id, view.chosen),
   "+": () => graph.zoom(1.3),
   "-": () => graph.zoom(1 / 1.3),
   0: () => graph.fit(),
@@ -342,7 +349,7 @@ document.addEventListener("keydown", (event) => {
     return;
   }
   if (event.target === byId("graph") && STEPS[event.key]) graph.step(...STEPS[event.key]);
-  else if (PRESSED[event.key]) PRESSED[event.key]();
+  else if (SHORTCUTS[event.key]) SHORTCUTS[event.key]();
   else return;
   event.preventDefault();
 });
@@ -354,7 +361,7 @@ byId("search").addEventListener("input", (event) => {
 });
 byId("theme").addEventListener("click", theme);
 byId("help").addEventListener("click", dialogs.keys);
-byId("more").addEventListener("click", more);
+byId("more").addEventListener("click", showMenu);
 byId("invite").addEventListener("click", () => world.meshes.length && invite());
 byId("zoom").addEventListener("click", (event) =>
   ({ in: () => graph.zoom(1.3), out: () => graph.zoom(1 / 1.3), fit: () => graph.fit() })[
@@ -364,23 +371,23 @@ byId("zoom").addEventListener("click", (event) =>
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", recolour);
 
-function restart(wrong) {
-  keepToken("");
+function restart(message) {
+  storeToken("");
   client = null;
   clearTimeout(timer);
-  dialogs.askToken(begin, wrong);
+  dialogs.askToken(begin, message);
 }
 
 async function begin(token) {
   const candidate = new Client(token);
   const { events } = await candidate.get("/events?last=200");
-  keepToken(token);
+  storeToken(token);
   client = candidate;
   dialogs.close();
   world.events = events.reverse();
   showEvents(byId("events"), world.events, (found) => choose(found, false));
   await refresh();
-  follow();
+  followEvents();
 }
 
 byId("dialog").addEventListener("cancel", (event) => {
@@ -389,6 +396,6 @@ byId("dialog").addEventListener("cancel", (event) => {
 if (localStorage.getItem("smegmesh-theme"))
   document.documentElement.dataset.theme = localStorage.getItem("smegmesh-theme");
 detail();
-const token = knownToken();
+const token = storedToken();
 if (token) begin(token).catch((error) => restart(error.status === 401 ? "This token is wrong." : error.message));
 else restart();

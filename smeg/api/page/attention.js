@@ -8,10 +8,10 @@ const ABSENT = "not-alive";
 let shown = "";
 
 export function showAttention({ problems, notes = [] }, showAbsent) {
-  const said = JSON.stringify([problems, notes]);
+  const content = JSON.stringify([problems, notes]);
   // Screen readers read what is new, and the focus stays where it is.
-  if (said === shown) return;
-  shown = said;
+  if (content === shown) return;
+  shown = content;
   const first = notes.filter((note) => note.code === ABSENT);
   const rest = notes.filter((note) => note.code !== ABSENT);
   const show = h("button", { type: "button", onclick: showAbsent }, "Show them");

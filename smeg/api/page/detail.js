@@ -6,12 +6,12 @@ import { age, bytes, clock, h, path } from "./words.js";
 const HISTORY = 12;
 const SHORT = 12; // characters of an id that are shown if there is no name
 
-export function showDetail(place, world, id, { actions }) {
+export function showDetail(container, world, id, { actions }) {
   const node = world.nodes.get(id);
-  const focused = [...place.querySelectorAll("button")].indexOf(document.activeElement);
-  if (place.dataset.node !== id) place.scrollTop = 0;
-  place.dataset.node = id;
-  const passed = (Date.now() - world.fetched) / 1000;
+  const focused = [...container.querySelectorAll("button")].indexOf(document.activeElement);
+  if (container.dataset.node !== id) container.scrollTop = 0;
+  container.dataset.node = id;
+  const elapsed = (Date.now() - world.fetched) / 1000;
   const marks = [...node.marks].map((mark) =>
     h("span", { class: `mark ${mark}` }, { self: "this node", behind: "routes elsewhere" }[mark] ?? mark),
   );
@@ -27,28 +27,28 @@ export function showDetail(place, world, id, { actions }) {
         h("p", {}, h("span", { class: `state ${node.state}` }, node.state), " ", STATES[node.state]),
       ),
     ),
-    trouble(node),
+    unreachedReason(node),
     h("p", { class: "buttons" }, actions(node)),
     marks.length ? h("p", { class: "marks" }, marks) : null,
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
     traffic(world, node),
   ];
-  for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, passed));
+  for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, elapsed));
   parts.push(history(world, node));
-  place.replaceChildren(...parts.filter(Boolean));
+  container.replaceChildren(...parts.filter(Boolean));
   // The details are replaced every few seconds. The focused button must stay focused.
-  if (focused >= 0) place.querySelectorAll("button")[focused]?.focus();
+  if (focused >= 0) container.querySelectorAll("button")[focused]?.focus();
 }
 
 // Why this node does not reach the selected one.
-function trouble(node) {
+function unreachedReason(node) {
   const row = [...node.rows.values()].find((one) => one.path === "none");
   return row ? h("p", { class: "trouble" }, h("b", {}, "Not reached: "), row.reason) : null;
 }
 
-function inMesh(world, node, mesh, row, passed) {
+function inMesh(world, node, mesh, row, elapsed) {
   const handshake =
-    row.handshake_age === null ? (row.self ? null : "none yet") : `${age(row.handshake_age + passed)} ago`;
+    row.handshake_age === null ? (row.self ? null : "none yet") : `${age(row.handshake_age + elapsed)} ago`;
   const fields = [
     ["Address", row.address, true],
     ["Also called", row.alias],
@@ -68,18 +68,20 @@ function inMesh(world, node, mesh, row, passed) {
   ];
   const lines = fields
     .filter(([, value]) => value)
-    .flatMap(([name, value, copied]) => [
-      h("dt", { class: copied ? "mono" : null }, name),
+    .flatMap(([name, value, isCopyable]) => [
+      h("dt", { class: isCopyable ? "mono" : null }, name),
       h(
         "dd",
-        { class: copied ? "mono" : null },
-        value.split("\n").map((line) => h("div", {}, h("span", { title: line }, line), copied ? copier(line) : null)),
+        { class: isCopyable ? "mono" : null },
+        value
+          .split("\n")
+          .map((line) => h("div", {}, h("span", { title: line }, line), isCopyable ? copyButton(line) : null)),
       ),
     ]);
   return h("div", {}, world.meshes.length > 1 ? h("h3", {}, `In ${world.meshName(mesh)}`) : null, h("dl", {}, lines));
 }
 
-function copier(text) {
+function copyButton(text) {
   return h(
     "button",
     {
@@ -121,31 +123,31 @@ function traffic(world, node) {
 }
 
 function curve(canvas, received, sent) {
-  const pen = canvas.getContext("2d");
+  const context = canvas.getContext("2d");
   const style = getComputedStyle(canvas);
-  const most = Math.max(1, ...received, ...sent);
+  const max = Math.max(1, ...received, ...sent);
   const middle = canvas.height / 2;
-  pen.strokeStyle = style.getPropertyValue("--faint");
-  pen.strokeRect(-1, middle, canvas.width + 2, 0);
+  context.strokeStyle = style.getPropertyValue("--faint");
+  context.strokeRect(-1, middle, canvas.width + 2, 0);
   for (const [list, colour, up] of [
     [received, "--received", -1],
     [sent, "--sent", 1],
   ]) {
     const step = canvas.width / Math.max(1, Math.max(list.length, 24) - 1);
     const start = canvas.width - (list.length - 1) * step;
-    pen.beginPath();
-    pen.moveTo(start, middle);
+    context.beginPath();
+    context.moveTo(start, middle);
     list.forEach((value, index) =>
-      pen.lineTo(start + index * step, middle + up * Math.sqrt(value / most) * (middle - 4)),
+      context.lineTo(start + index * step, middle + up * Math.sqrt(value / max) * (middle - 4)),
     );
-    pen.lineTo(canvas.width, middle);
-    pen.globalAlpha = 0.28;
-    pen.fillStyle = style.getPropertyValue(colour);
-    pen.fill();
-    pen.globalAlpha = 1;
-    pen.lineWidth = 2.5;
-    pen.strokeStyle = style.getPropertyValue(colour);
-    pen.stroke();
+    context.lineTo(canvas.width, middle);
+    context.globalAlpha = 0.28;
+    context.fillStyle = style.getPropertyValue(colour);
+    context.fill();
+    context.globalAlpha = 1;
+    context.lineWidth = 2.5;
+    context.strokeStyle = style.getPropertyValue(colour);
+    context.stroke();
   }
 }
 
@@ -173,7 +175,7 @@ function history(world, node) {
   );
 }
 
-export function showEvents(place, events, choose) {
+export function showEvents(container, events, choose) {
   const rows = events.slice(0, 120).map((event) => {
     const name = event.name || event.node.slice(0, SHORT);
     const who = name ? h("button", { class: "plain", type: "button", onclick: () => choose(event.node) }, name) : null;
@@ -185,5 +187,5 @@ export function showEvents(place, events, choose) {
       h("span", {}, who, " ", event.text),
     );
   });
-  place.replaceChildren(...(rows.length ? rows : [h("li", { class: "hint" }, "No events yet.")]));
+  container.replaceChildren(...(rows.length ? rows : [h("li", { class: "hint" }, "No events yet.")]));
 }

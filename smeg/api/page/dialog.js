@@ -5,23 +5,23 @@ import { byId, h } from "./words.js";
 
 export const LABEL = "[a-z0-9]([a-z0-9\\-]*[a-z0-9])?"; // the pattern of names
 
-export const place = () => byId("dialog");
+export const dialogElement = () => byId("dialog");
 
 export function close() {
-  place().close();
+  dialogElement().close();
 }
 
 // Opens a form. `fields` are elements. `done` is called with the form's values, and may throw an error of the API.
 // `beside` are more buttons that send the form; a value of the form says which one was pressed. `below` is under them.
 export function open(title, fields, button, done, dangerous = false, { beside = [], below = [] } = {}) {
-  const wrong = h("p", { class: "wrong", role: "alert", hidden: true });
+  const errorBox = h("p", { class: "wrong", role: "alert", hidden: true });
   const send = button && h("button", { class: dangerous ? "danger" : "main", type: "submit" }, button);
   const form = h(
     "form",
     { method: "dialog" },
     h("h2", {}, title),
     fields.flat(),
-    wrong,
+    errorBox,
     h(
       "p",
       { class: "buttons" },
@@ -35,22 +35,22 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
     event.preventDefault();
     const pressed = event.submitter;
     if (!pressed) return; // Enter in a form without a button that sends it
-    const said = Object.fromEntries(new FormData(form, pressed));
+    const values = Object.fromEntries(new FormData(form, pressed));
     pressed.disabled = true;
-    wrong.hidden = true;
+    errorBox.hidden = true;
     try {
-      await done(said, form);
+      await done(values, form);
     } catch (error) {
-      wrong.replaceChildren(...commands(error.message), error.hint ? h("small", {}, commands(error.hint)) : "");
-      wrong.hidden = false;
+      errorBox.replaceChildren(...commands(error.message), error.hint ? h("small", {}, commands(error.hint)) : "");
+      errorBox.hidden = false;
     } finally {
       pressed.disabled = false;
       // A button that is disabled loses the focus.
       if (document.activeElement === document.body) pressed.focus();
     }
   });
-  place().replaceChildren(form);
-  if (!place().open) place().showModal();
+  dialogElement().replaceChildren(form);
+  if (!dialogElement().open) dialogElement().showModal();
   form.querySelector("input, textarea:not([readonly]), select")?.focus();
 }
 
@@ -60,10 +60,10 @@ export const choice = (name, options, first) =>
   h(
     "select",
     { name },
-    options.map(([value, words]) => h("option", { value, selected: value === first }, words)),
+    options.map(([value, label]) => h("option", { value, selected: value === first }, label)),
   );
 
-export function chosenMesh(meshes, first) {
+export function meshField(meshes, first) {
   return field(
     "Mesh",
     choice(
@@ -75,21 +75,21 @@ export function chosenMesh(meshes, first) {
 }
 
 // Shows a secret that cannot be shown again: as text to copy, and as a QR code if there is one.
-export function secret(title, name, said, qr, words, more = []) {
+export function secret(title, name, value, qr, explanation, more = []) {
   const text = h("textarea", {
-    class: said.length < 100 ? "mono short" : "mono",
+    class: value.length < 100 ? "mono short" : "mono",
     readonly: true,
-    rows: said.length < 100 ? 2 : 5,
+    rows: value.length < 100 ? 2 : 5,
     "aria-label": name,
     onclick: (event) => event.target.select(),
   });
-  text.value = said;
+  text.value = value;
   const copy = h("button", { class: "main", type: "button" }, "Copy");
   copy.addEventListener("click", async () => {
-    await navigator.clipboard.writeText(said);
+    await navigator.clipboard.writeText(value);
     copy.textContent = "Copied";
   });
   const picture =
     qr && h("img", { class: "qr", alt: `${name} as a QR code`, src: `data:image/svg+xml,${encodeURIComponent(qr)}` });
-  open(title, [h("p", {}, words), picture, text, h("p", {}, copy), more], null);
+  open(title, [h("p", {}, explanation), picture, text, h("p", {}, copy), more], null);
 }

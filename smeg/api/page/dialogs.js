@@ -1,6 +1,6 @@
 // The dialogs about whole meshes, and those about this page.
 
-import { chosenMesh, close, field, LABEL, open, place } from "./dialog.js";
+import { meshField, close, field, LABEL, open, dialogElement } from "./dialog.js";
 import { warn } from "./members.js";
 import { h } from "./words.js";
 
@@ -18,10 +18,10 @@ export function makeMesh(client, changed) {
       ),
     ],
     "Create",
-    async (said) => {
-      await client.ask("POST", "/meshes", { name: said.name });
+    async (values) => {
+      await client.request("POST", "/meshes", { name: values.name });
       close();
-      changed(`${said.name} was created`);
+      changed(`${values.name} was created`);
     },
   );
 }
@@ -37,8 +37,8 @@ export function join(client, changed) {
       ),
     ],
     "Join",
-    async (said) => {
-      const joined = await client.ask("POST", "/meshes/join", { token: said.token });
+    async (values) => {
+      const joined = await client.request("POST", "/meshes/join", { token: values.token });
       close();
       changed(`This node has joined ${joined.mesh.name}`);
     },
@@ -54,12 +54,12 @@ export function leave(client, meshes, first, changed) {
         {},
         "This removes the interface and the keys of the mesh from this node. Root and admin keys stay on disk.",
       ),
-      chosenMesh(meshes, first),
+      meshField(meshes, first),
     ],
     "Leave",
-    async (said, form) => {
-      await warn(client, form, "Leave", said.mesh);
-      const left = await client.ask("DELETE", `/meshes/${said.mesh}`);
+    async (values, form) => {
+      await warn(client, form, "Leave", values.mesh);
+      const left = await client.request("DELETE", `/meshes/${values.mesh}`);
       close();
       changed(
         left.keys ? `This node has left the mesh. Its admin keys are in ${left.keys}` : "This node has left the mesh",
@@ -70,8 +70,8 @@ export function leave(client, meshes, first, changed) {
 }
 
 export function menu(actions) {
-  const rows = actions.map(([words, note, act]) =>
-    h("button", { class: "wide", type: "button", onclick: act }, h("b", {}, words), h("small", {}, note)),
+  const rows = actions.map(([text, note, act]) =>
+    h("button", { class: "wide", type: "button", onclick: act }, h("b", {}, text), h("small", {}, note)),
   );
   open("More", [h("div", { class: "menu" }, rows)], null);
 }
@@ -97,19 +97,19 @@ export function keys() {
       h(
         "dl",
         { class: "keys" },
-        KEYS.flatMap(([key, words]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, words)]),
+        KEYS.flatMap(([key, text]) => [h("dt", {}, h("kbd", {}, key)), h("dd", {}, text)]),
       ),
     ],
     null,
   );
 }
 
-export function askToken(done, wrong) {
+export function askToken(done, message) {
   open(
     "smegmesh",
     [
       h("p", {}, "This page shows and changes the meshes of this machine. To open it, enter the token of smeg-api."),
-      wrong ? h("p", { class: "wrong" }, wrong) : null,
+      message ? h("p", { class: "wrong" }, message) : null,
       field(
         "Token",
         h("input", { name: "token", type: "password", required: true, autocomplete: "off" }),
@@ -117,7 +117,7 @@ export function askToken(done, wrong) {
       ),
     ].filter(Boolean),
     "Open",
-    async (said) => done(said.token.trim()),
+    async (values) => done(values.token.trim()),
   );
-  place().querySelector(".cancel").remove();
+  dialogElement().querySelector(".cancel").remove();
 }

@@ -3,8 +3,8 @@
 import { h } from "./words.js";
 
 export class Editor {
-  // `typed` is called when the user has changed the text.
-  constructor(name, label, typed) {
+  // `oninput` is called when the user has changed the text.
+  constructor(name, label, oninput) {
     this.field = h("textarea", {
       name,
       "aria-label": label,
@@ -19,7 +19,7 @@ export class Editor {
     this.field.addEventListener("scroll", () => this.#follow());
     this.field.addEventListener("input", () => {
       this.mark([]);
-      typed();
+      oninput();
     });
   }
 

@@ -2,17 +2,17 @@
 
 import { close, open } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h, reason } from "./words.js";
+import { errorText, h } from "./words.js";
 
 export async function exits(client, changed) {
   const { uses, offers, exits: rows } = await client.get("/exits");
-  const button = (words, method, path, said, content) => {
+  const button = (label, method, path, message, content) => {
     const act = async () => {
-      await client.ask(method, path, content?.());
+      await client.request(method, path, content?.());
       close();
-      changed(said);
+      changed(message);
     };
-    return h("button", { type: "button", onclick: () => act().catch((error) => changed(reason(error))) }, words);
+    return h("button", { type: "button", onclick: () => act().catch((error) => changed(errorText(error))) }, label);
   };
   const use = (row) =>
     button("Use it", "PUT", "/exits/used", `Internet traffic goes through ${row.name}`, () => ({

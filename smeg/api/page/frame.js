@@ -8,16 +8,16 @@ export function showTabs(world, mesh, choose) {
   const all = world.meshes.length > 1 ? [{ id: null, name: "All", members: world.nodes.size }] : [];
   const tabs = [...all, ...world.meshes].map((one) => {
     const chosen = one.id === mesh || (!mesh && world.meshes.length === 1);
-    const said = { role: "tab", type: "button", "aria-selected": String(chosen), onclick: () => choose(one.id) };
-    return h("button", said, one.name, h("small", {}, count(one.members)));
+    const attributes = { role: "tab", type: "button", "aria-selected": String(chosen), onclick: () => choose(one.id) };
+    return h("button", attributes, one.name, h("small", {}, count(one.members)));
   });
   byId("tabs").replaceChildren(...tabs);
 }
 
-export function showLive(there, why = "") {
+export function showLive(connected, why = "") {
   const pill = byId("live");
-  pill.className = `pill ${there ? "good" : "bad"}`;
-  pill.textContent = there ? "● live" : `○ offline ${why}`;
+  pill.className = `pill ${connected ? "good" : "bad"}`;
+  pill.textContent = connected ? "● live" : `○ offline ${why}`;
 }
 
 export function showChips(world, mesh, pressed, toggle) {
@@ -29,36 +29,36 @@ export function showChips(world, mesh, pressed, toggle) {
   }
   const chip = ([state, number]) => {
     const on = String(pressed.has(state));
-    const said = {
+    const attributes = {
       type: "button",
       class: "chip",
       title: STATES[state],
       "aria-pressed": on,
       onclick: () => toggle(state),
     };
-    return h("button", said, glyph("peer", state, 14), `${state} `, h("b", {}, count(number)));
+    return h("button", attributes, glyph("peer", state, 14), `${state} `, h("b", {}, count(number)));
   };
   const chips = [...found].filter(([state, number]) => number || state === "alive" || pressed.has(state)).map(chip);
   byId("chips").replaceChildren(...chips);
 }
 
 export function showEmpty(world, { invite, make, join }) {
-  const place = byId("empty");
+  const container = byId("empty");
   const alone = world.meshes.length > 0 && world.nodes.size === 1;
   document.body.classList.toggle("meshless", !world.meshes.length);
-  place.hidden = world.meshes.length > 0 && !alone;
-  place.className = alone ? "alone" : "";
-  const main = (words, act) => h("button", { class: "main", type: "button", onclick: act }, words);
+  container.hidden = world.meshes.length > 0 && !alone;
+  container.className = alone ? "alone" : "";
+  const main = (text, act) => h("button", { class: "main", type: "button", onclick: act }, text);
   const buttons = alone
     ? [main("Invite a machine", invite)]
     : [main("Create a mesh", make), h("button", { type: "button", onclick: join }, "Join a mesh")];
-  const words = alone
+  const text = alone
     ? [h("p", {}, "This node is the only member.")]
     : [
         h("h2", {}, "This node is not in a mesh yet"),
         h("p", {}, "Create a mesh and invite other machines, or join a mesh with a code from one of its members."),
       ];
-  if (!place.hidden) place.replaceChildren(...words, h("p", { class: "buttons" }, buttons));
+  if (!container.hidden) container.replaceChildren(...text, h("p", { class: "buttons" }, buttons));
 }
 
 export function showTip(node, at) {

@@ -9,20 +9,20 @@ import { collator } from "./words.js";
 export class Graph {
   constructor(canvas, { onchoose, onhover }) {
     this.canvas = canvas;
-    this.pen = canvas.getContext("2d");
+    this.context = canvas.getContext("2d");
     this.onchoose = onchoose;
     this.onhover = onhover;
     this.camera = { x: 0, y: 0, scale: 1 };
-    this.touched = false; // whether the user has moved or zoomed the picture
+    this.movedByUser = false; // whether the user has moved or zoomed the picture
     this.nodes = [];
     this.hubs = [];
-    this.places = new Map();
+    this.positions = new Map();
     this.chosen = null;
     this.hovered = null;
-    this.way = [];
+    this.highlightedPath = [];
     this.matching = null; // ids of the nodes that match the filter; null for all
     this.changed = new Map(); // time of the last event by node id
-    this.still = matchMedia("(prefers-reduced-motion: reduce)");
+    this.reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
     new ResizeObserver(() => this.#resize()).observe(canvas);
     this.#listen();
   }
@@ -42,20 +42,20 @@ export class Graph {
         .map((node) => {
           const row = node.rows.get(mesh.id);
           const bridge = [...node.rows.keys()].filter((id) => shown.has(id)).length > 1;
-          return { id: node.id, client: row.role === "client", carrier: row.via[0]?.node, bridge };
+          return { id: node.id, client: row.role === "client", relay: row.via[0]?.node, bridge };
         }),
     }));
-    const ghosts = world.ghosts.filter(
-      (ghost) => shown.has(ghost.from) || !world.meshes.some((m) => m.id === ghost.from),
+    const distantMeshes = world.distantMeshes.filter(
+      (distant) => shown.has(distant.from) || !world.meshes.some((m) => m.id === distant.from),
     );
     const before = this.signature;
-    this.signature = `${only} ${drawn.map((mesh) => mesh.id + mesh.members.length)} ${ghosts.length}`;
-    const { places, hubs } = layout(drawn, meshes.length ? ghosts : []);
-    Object.assign(this, { nodes, places, hubs, world, shown });
+    this.signature = `${only} ${drawn.map((mesh) => mesh.id + mesh.members.length)} ${distantMeshes.length}`;
+    const { positions, hubs } = layout(drawn, meshes.length ? distantMeshes : []);
+    Object.assign(this, { nodes, positions, hubs, world, shown });
     this.kinds = new Map(nodes.map((node) => [node.id, kindOf(node)]));
     this.dense = nodes.length > 150;
     this.radius = this.dense ? 6 : 8.5;
-    if (this.signature !== before && (!this.touched || before?.split(" ")[0] !== String(only))) this.fit();
+    if (this.signature !== before && (!this.movedByUser || before?.split(" ")[0] !== String(only))) this.fit();
     this.draw();
   }
 
@@ -73,7 +73,7 @@ export class Graph {
     const height = this.canvas.clientHeight - 20;
     const scale = Math.min(1.5, width / (right - left), height / (bottom - top));
     this.camera = { x: (left + right) / 2, y: (top + bottom) / 2, scale: Math.max(scale, 0.02) };
-    this.touched = false;
+    this.movedByUser = false;
     this.draw();
   }
 
@@ -86,7 +86,7 @@ export class Graph {
       camera.x += before.x - after.x;
       camera.y += before.y - after.y;
     }
-    this.touched = true;
+    this.movedByUser = true;
     this.draw();
   }
 
@@ -110,15 +110,15 @@ export class Graph {
 
   // Chooses the next node in a direction, for the arrow keys.
   step(dx, dy) {
-    const from = this.places.get(this.chosen) ?? { x: this.camera.x, y: this.camera.y };
+    const from = this.positions.get(this.chosen) ?? { x: this.camera.x, y: this.camera.y };
     let best = null;
-    let least = Infinity;
-    for (const [id, spot] of this.places) {
-      const [x, y] = [spot.x - from.x, spot.y - from.y];
+    let min = Infinity;
+    for (const [id, point] of this.positions) {
+      const [x, y] = [point.x - from.x, point.y - from.y];
       const along = x * dx + y * dy;
       const across = Math.abs(x * dy - y * dx);
       if (id === this.chosen || along <= 0.5 || across > along * 2) continue;
-      if (along + 2 * across < least) [best, least] = [id, along + 2 * across];
+      if (along + 2 * across < min) [best, min] = [id, along + 2 * across];
     }
     if (best) this.onchoose(best, false);
   }
@@ -135,7 +135,7 @@ export class Graph {
     const ratio = devicePixelRatio || 1;
     this.canvas.width = Math.round(this.canvas.clientWidth * ratio);
     this.canvas.height = Math.round(this.canvas.clientHeight * ratio);
-    if (!this.touched) this.fit();
+    if (!this.movedByUser) this.fit();
     this.draw();
   }
 
@@ -160,8 +160,8 @@ export class Graph {
     const sized = this.radius * grown * (node.first.role === "client" ? 0.74 : 1);
     if (!this.dense) return sized;
     // When zoomed out, every node is still a visible dot, and those that are not alive are larger.
-    const least = (node.state === "alive" ? 1.5 : 3.1) * this.thin;
-    return Math.max(sized, least);
+    const min = (node.state === "alive" ? 1.5 : 3.1) * this.pixel;
+    return Math.max(sized, min);
   }
 
   #at(event) {
@@ -172,29 +172,29 @@ export class Graph {
   #under(at) {
     const ground = this.#ground(at);
     let best = null;
-    let least = Math.max(this.radius * 1.6, 12 / this.camera.scale);
-    for (const [id, spot] of this.places) {
-      const length = Math.hypot(spot.x - ground.x, spot.y - ground.y);
-      if (length < least) [best, least] = [id, length];
+    let min = Math.max(this.radius * 1.6, 12 / this.camera.scale);
+    for (const [id, point] of this.positions) {
+      const length = Math.hypot(point.x - ground.x, point.y - ground.y);
+      if (length < min) [best, min] = [id, length];
     }
     return best;
   }
 
   #listen() {
     const { canvas } = this;
-    let held = null;
+    let drag = null;
     canvas.addEventListener("pointerdown", (event) => {
-      held = { ...this.#at(event), moved: false };
+      drag = { ...this.#at(event), moved: false };
       canvas.setPointerCapture(event.pointerId);
     });
     canvas.addEventListener("pointermove", (event) => {
       const at = this.#at(event);
-      if (held) {
-        if (Math.hypot(at.x - held.x, at.y - held.y) > 3 || held.moved) {
-          this.camera.x -= (at.x - held.x) / this.camera.scale;
-          this.camera.y -= (at.y - held.y) / this.camera.scale;
-          held = { ...at, moved: true };
-          this.touched = true;
+      if (drag) {
+        if (Math.hypot(at.x - drag.x, at.y - drag.y) > 3 || drag.moved) {
+          this.camera.x -= (at.x - drag.x) / this.camera.scale;
+          this.camera.y -= (at.y - drag.y) / this.camera.scale;
+          drag = { ...at, moved: true };
+          this.movedByUser = true;
           this.draw();
         }
         return;
@@ -207,8 +207,8 @@ export class Graph {
       this.draw();
     });
     canvas.addEventListener("pointerup", (event) => {
-      if (held && !held.moved) this.onchoose(this.#under(this.#at(event)), event.shiftKey);
-      held = null;
+      if (drag && !drag.moved) this.onchoose(this.#under(this.#at(event)), event.shiftKey);
+      drag = null;
     });
     canvas.addEventListener("pointerleave", () => {
       this.hovered = null;

@@ -1,13 +1,13 @@
 // Invites machines by a short code or a token, adds phones, and lists tokens.
 
 import { commands } from "./attention.js";
-import { choice, chosenMesh, close, field, LABEL, open, secret } from "./dialog.js";
+import { choice, meshField, close, field, LABEL, open, secret } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h, listed } from "./words.js";
+import { h, splitWords } from "./words.js";
 
 export function invite(client, meshes, first, phone) {
   const fields = [
-    meshes.length > 1 ? chosenMesh(meshes, first) : null,
+    meshes.length > 1 ? meshField(meshes, first) : null,
     h("p", {}, "The new machine joins by a short code, which you can read out or copy."),
     h(
       "details",
@@ -45,9 +45,9 @@ export function invite(client, meshes, first, phone) {
     h("button", { class: "plain", type: "button", onclick: phone }, "Is it a phone?"),
   ];
   open("Invite a machine", fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {
-    const rights = { role, exit: exit === "on", prefixes: listed(prefixes), tags: listed(tags) };
+    const rights = { role, exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
     if (uses) {
-      const { token } = await client.ask("POST", `/meshes/${mesh}/invites`, { uses: Number(uses), ...rights });
+      const { token } = await client.request("POST", `/meshes/${mesh}/invites`, { uses: Number(uses), ...rights });
       const words = [
         "Save this token to a file on each machine, and run ",
         h("code", {}, "sudo smeg-cli up FILE"),
@@ -55,7 +55,7 @@ export function invite(client, meshes, first, phone) {
       ];
       return secret("Token", "Token", token, null, words);
     }
-    showCode(await client.ask("POST", `/meshes/${mesh}/codes`, rights));
+    showCode(await client.request("POST", `/meshes/${mesh}/codes`, rights));
   });
 }
 
@@ -84,7 +84,7 @@ function showCode({ command, seconds, note }) {
 export function addDevice(client, meshes, first, changed) {
   const fields = [
     h("p", {}, "A phone, or any other device with WireGuard. It connects to this node, and all members can reach it."),
-    meshes.length > 1 ? chosenMesh(meshes, first) : null,
+    meshes.length > 1 ? meshField(meshes, first) : null,
     field(
       "Device name",
       h("input", { name: "name", required: true, maxlength: 63, pattern: LABEL, placeholder: "phone" }),
@@ -104,8 +104,8 @@ export function addDevice(client, meshes, first, changed) {
     field("DNS server (optional)", h("input", { name: "dns", placeholder: "9.9.9.9" })),
   ];
   open("Add a phone", fields, "Add", async ({ mesh = first, name, expires, dns }) => {
-    const asked = { name, expires: Number(expires), dns: dns.split(/[\s,]+/).filter(Boolean) };
-    const made = await client.ask("POST", `/meshes/${mesh}/devices?qr=true`, asked);
+    const body = { name, expires: Number(expires), dns: dns.split(/[\s,]+/).filter(Boolean) };
+    const made = await client.request("POST", `/meshes/${mesh}/devices?qr=true`, body);
     const words =
       "Scan this with the WireGuard app of the device. It contains the only copy of the private key, so keep it secret.";
     secret(`${made.name} was added`, "Configuration", made.configuration, made.qr, words);
@@ -122,7 +122,7 @@ export async function tokens(client, mesh, changed) {
         type: "button",
         class: "danger",
         onclick: async () => {
-          await client.ask("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`);
+          await client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`);
           close();
           changed("Nobody can join with this token any more");
         },

@@ -1,41 +1,41 @@
-// Computes the place of each node: a pure function of the members of each mesh. So the picture changes only where the
+// Computes the position of each node: a pure function of the members of each mesh. So the picture changes only where the
 // meshes do.
 //
 // The peers of a mesh form a circle, or several rings if there are many. Clients are placed around their peer. A bridge
 // is placed between its meshes, and a mesh beyond a bridge outside of the mesh from which it is reached.
 
-const FEW = 48; // the most peers in a single ring
+const MAX_SINGLE_RING = 48; // the most peers in a single ring
 const TURN = 2 * Math.PI;
 
-// meshes: [{id, name, members: [{id, client, carrier, bridge}]}], with the members in the order of their places.
-// ghosts: [{name, from, bridges}]. Returns {places: Map of id to {x, y}, hubs}.
-export function layout(meshes, ghosts) {
-  const places = new Map();
-  const hubs = meshes.map((mesh) => ({ ...mesh, ...rounds(mesh) }));
-  settle(hubs);
+// meshes: [{id, name, members: [{id, client, relay, bridge}]}], with the members in the order of their positions.
+// distantMeshes: [{name, from, bridges}]. Returns {positions: Map of id to {x, y}, hubs}.
+export function layout(meshes, distantMeshes) {
+  const positions = new Map();
+  const hubs = meshes.map((mesh) => ({ ...mesh, ...layOutMesh(mesh) }));
+  placeHubs(hubs);
   for (const hub of hubs) {
-    for (const [id, spot] of hub.spots) places.set(id, { x: hub.x + spot.x, y: hub.y + spot.y });
+    for (const [id, point] of hub.points) positions.set(id, { x: hub.x + point.x, y: hub.y + point.y });
   }
-  between(hubs, places);
-  const all = [...hubs, ...beyond(hubs, ghosts, places)];
-  return { places, hubs: all };
+  placeBridges(hubs, positions);
+  const all = [...hubs, ...placeDistantMeshes(hubs, distantMeshes, positions)];
+  return { positions, hubs: all };
 }
 
-function rounds(mesh) {
+function layOutMesh(mesh) {
   const own = mesh.members.filter((member) => !member.bridge);
-  const carried = new Map();
+  const clientsOf = new Map();
   for (const member of own) {
-    if (member.client) carried.set(member.carrier, [...(carried.get(member.carrier) ?? []), member.id]);
+    if (member.client) clientsOf.set(member.relay, [...(clientsOf.get(member.relay) ?? []), member.id]);
   }
   const peers = own.filter((member) => !member.client);
   const known = new Set(mesh.members.filter((member) => !member.client).map((member) => member.id));
-  const lost = own.filter((member) => member.client && !known.has(member.carrier));
-  const few = peers.length + lost.length <= FEW;
-  const clusters = [...peers, ...lost].map((member) => {
-    const around = member.client ? [] : (carried.get(member.id) ?? []);
+  const withoutRelay = own.filter((member) => member.client && !known.has(member.relay));
+  const few = peers.length + withoutRelay.length <= MAX_SINGLE_RING;
+  const clusters = [...peers, ...withoutRelay].map((member) => {
+    const around = member.client ? [] : (clientsOf.get(member.id) ?? []);
     return { id: member.id, around, ...satellites(around.length, few) };
   });
-  const spots = new Map();
+  const points = new Map();
   // The middle stays free for the name of the mesh.
   const area = clusters.reduce((sum, cluster) => sum + 4 * cluster.radius ** 2, 0);
   let radius = few ? Math.max(105, around(clusters, 16) / TURN) : Math.max(95, 0.36 * Math.sqrt(area / Math.PI));
@@ -44,21 +44,21 @@ function rounds(mesh) {
   while (start < clusters.length) {
     const ring = taken(clusters, start, radius, few);
     const room = (TURN * radius - around(ring, 0)) / ring.length;
-    const most = Math.max(...ring.map((cluster) => cluster.radius));
+    const max = Math.max(...ring.map((cluster) => cluster.radius));
     let length = -ring[0].radius - (few ? TURN * radius : radius) / 4;
     for (const cluster of ring) {
       const angle = (length + cluster.radius) / radius;
       length += 2 * cluster.radius + room;
       const at = { x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
-      spots.set(cluster.id, at);
-      cluster.around.forEach((id, index) => spots.set(id, spread(at, angle, cluster.offsets[index])));
+      points.set(cluster.id, at);
+      cluster.around.forEach((id, index) => points.set(id, spread(at, angle, cluster.offsets[index])));
     }
-    outside = radius + most;
+    outside = radius + max;
     start += ring.length;
     const next = clusters.slice(start, start + ring.length).map((cluster) => cluster.radius);
     radius = outside + (next.length ? Math.max(...next) : 0) + 3;
   }
-  return { spots, radius: outside + 22, few, carried };
+  return { points, radius: outside + 22, few, clientsOf };
 }
 
 const around = (clusters, gap) => clusters.reduce((sum, cluster) => sum + 2 * cluster.radius + gap, 0);
@@ -74,16 +74,16 @@ function taken(clusters, start, radius, few) {
   return clusters.slice(start, Math.max(end, start + 1));
 }
 
-// Places for the clients of one peer, in rings around it. Offsets are {angle, distance}.
+// Positions for the clients of one peer, in rings around it. Offsets are {angle, distance}.
 function satellites(number, few) {
   const step = few ? 17 : 10;
   const offsets = [];
   let ring = few ? 27 : 14;
   while (offsets.length < number) {
-    const most = Math.floor((TURN * ring) / step);
-    const room = Math.min(number - offsets.length, most);
+    const max = Math.floor((TURN * ring) / step);
+    const room = Math.min(number - offsets.length, max);
     // A few clients are placed on the outer side of their peer. Many are placed all around it.
-    const apart = room > most / 2 ? TURN / room : Math.min(0.9, TURN / 2 / room);
+    const apart = room > max / 2 ? TURN / room : Math.min(0.9, TURN / 2 / room);
     for (let index = 0; index < room; index++)
       offsets.push({ angle: (index - (room - 1) / 2) * apart, distance: ring });
     ring += step;
@@ -96,7 +96,7 @@ const spread = (at, angle, offset) => ({
   y: at.y + offset.distance * Math.sin(angle + offset.angle),
 });
 
-function settle(hubs) {
+function placeHubs(hubs) {
   const room = 150;
   if (hubs.length === 1) Object.assign(hubs[0], { x: 0, y: 0 });
   if (hubs.length === 2) {
@@ -105,8 +105,8 @@ function settle(hubs) {
   }
   if (hubs.length < 3) return;
   const length = hubs.reduce((sum, hub) => sum + 2 * hub.radius + room, 0);
-  const most = Math.max(...hubs.map((hub) => hub.radius));
-  const radius = Math.max(length / TURN, (most + room / 2) / Math.sin(Math.PI / hubs.length));
+  const max = Math.max(...hubs.map((hub) => hub.radius));
+  const radius = Math.max(length / TURN, (max + room / 2) / Math.sin(Math.PI / hubs.length));
   let at = -length / 4;
   for (const hub of hubs) {
     at += hub.radius + room / 2;
@@ -117,15 +117,15 @@ function settle(hubs) {
 }
 
 // Places each bridge between its meshes. Bridges of the same meshes form a line across the connection between them.
-function between(hubs, places) {
-  const homes = new Map();
+function placeBridges(hubs, positions) {
+  const hubsOf = new Map();
   for (const hub of hubs) {
     for (const member of hub.members) {
-      if (member.bridge) homes.set(member.id, [...(homes.get(member.id) ?? []), hub]);
+      if (member.bridge) hubsOf.set(member.id, [...(hubsOf.get(member.id) ?? []), hub]);
     }
   }
   const taken = hubs.map(({ x, y, radius }) => ({ x, y, radius }));
-  const kinds = Map.groupBy(homes, ([, found]) => found.map((hub) => hub.id).join(" "));
+  const kinds = Map.groupBy(hubsOf, ([, found]) => found.map((hub) => hub.id).join(" "));
   for (const group of kinds.values()) {
     const found = group[0][1];
     const [one, other] = [found[0], found[found.length - 1]];
@@ -134,65 +134,65 @@ function between(hubs, places) {
     const line = Math.atan2(other.y - one.y, other.x - one.x) + Math.PI / 2;
     group.forEach(([id], index) => {
       const off = (index - (group.length - 1) / 2) * 64;
-      const wished = { x: x + off * Math.cos(line), y: y + off * Math.sin(line) };
-      const clients = found.flatMap((hub) => hub.carried.get(id) ?? []);
+      const preferred = { x: x + off * Math.cos(line), y: y + off * Math.sin(line) };
+      const clients = found.flatMap((hub) => hub.clientsOf.get(id) ?? []);
       const { offsets, radius } = satellites(clients.length, true);
-      const at = free(taken, wished, radius);
-      places.set(id, at);
-      clients.forEach((client, place) => places.set(client, spread(at, 0, offsets[place])));
+      const at = free(taken, preferred, radius);
+      positions.set(id, at);
+      clients.forEach((client, number) => positions.set(client, spread(at, 0, offsets[number])));
     });
   }
 }
 
-// The first free place on a spiral around the wished one. Two pairs of meshes may have the same middle.
-function free(taken, wished, radius) {
-  let at = wished;
-  const stands = (one) => Math.hypot(one.x - at.x, one.y - at.y) < one.radius + radius + 20;
-  for (let turn = 1; taken.some(stands); turn++) {
-    at = spread(wished, 0, { angle: turn * 2.4, distance: 24 * Math.sqrt(turn) });
+// The first free position on a spiral around the preferred one. Two pairs of meshes may have the same middle.
+function free(taken, preferred, radius) {
+  let at = preferred;
+  const overlaps = (one) => Math.hypot(one.x - at.x, one.y - at.y) < one.radius + radius + 20;
+  for (let turn = 1; taken.some(overlaps); turn++) {
+    at = spread(preferred, 0, { angle: turn * 2.4, distance: 24 * Math.sqrt(turn) });
   }
   taken.push({ ...at, radius });
   return at;
 }
 
-// One coordinate of the way from the middle of a hub to its edge, in the direction of the other hub.
+// One coordinate of the vector from the middle of a hub to its edge, in the direction of the other hub.
 function toward(hub, one, other, axis) {
   const to = hub === one ? other : one;
   const length = Math.hypot(to.x - hub.x, to.y - hub.y) || 1;
   return ((to[axis] - hub[axis]) / length) * hub.radius;
 }
 
-function beyond(hubs, ghosts, places) {
+function placeDistantMeshes(hubs, distantMeshes, positions) {
   const known = new Map(hubs.map((hub) => [hub.id, hub]));
-  const made = [];
-  for (const ghost of ghosts) {
-    const from = known.get(ghost.from) ?? hubs[0];
+  const placed = [];
+  for (const distant of distantMeshes) {
+    const from = known.get(distant.from) ?? hubs[0];
     if (!from) continue;
-    const spots = [...ghost.bridges].map((id) => places.get(id)).filter(Boolean);
-    const x = spots.reduce((sum, spot) => sum + spot.x - from.x, 0);
-    const y = spots.reduce((sum, spot) => sum + spot.y - from.y, 0);
+    const points = [...distant.bridges].map((id) => positions.get(id)).filter(Boolean);
+    const x = points.reduce((sum, point) => sum + point.x - from.x, 0);
+    const y = points.reduce((sum, point) => sum + point.y - from.y, 0);
     const hub = {
-      id: `beyond ${ghost.name}`,
-      name: ghost.name,
-      ghost: true,
+      id: `beyond ${distant.name}`,
+      name: distant.name,
+      distant: true,
       radius: 46,
       members: [],
       from,
-      bridges: ghost.bridges,
+      bridges: distant.bridges,
     };
     let angle = x || y ? Math.atan2(y, x) : (from.angle ?? Math.atan2(from.y, from.x || 1));
     for (let turn = 0; turn < 24; turn++) {
       hub.x = from.x + (from.radius + 120) * Math.cos(angle);
       hub.y = from.y + (from.radius + 120) * Math.sin(angle);
-      const free = [...hubs, ...made].every(
+      const free = [...hubs, ...placed].every(
         (other) => Math.hypot(other.x - hub.x, other.y - hub.y) > other.radius + 70,
       );
       if (free) break;
       angle += (turn % 2 ? 1 : -1) * (turn + 1) * 0.26;
     }
     hub.angle = angle;
-    known.set(ghost.name, hub);
-    made.push(hub);
+    known.set(distant.name, hub);
+    placed.push(hub);
   }
-  return made;
+  return placed;
 }

@@ -1,6 +1,6 @@
 // Looks things up that few people need often, and shows any answer of the API as tables and fields.
 
-import { choice, chosenMesh, field, open } from "./dialog.js";
+import { choice, meshField, field, open } from "./dialog.js";
 import { h } from "./words.js";
 
 const HIDDEN = new Set(["mesh", "digest", "node", "signer", "public_key", "run", "id"]);
@@ -12,11 +12,11 @@ const QUESTIONS = {
   history: ["History: who was admitted, changed or evicted", (mesh) => `/meshes/${mesh}/history`],
   routes: ["Routes into other meshes, and exits", (mesh) => `/routes?mesh=${mesh}`],
   converge: ["Do the others have the latest changes?", (mesh) => `/meshes/${mesh}/convergence?wait=3`],
-  why: ["How does a packet get to an address?", (mesh, said) => `/why?destination=${text(said)}`, "Name or address"],
+  why: ["How does a packet get to an address?", (mesh, input) => `/why?destination=${text(input)}`, "Name or address"],
   allowed: [
     "Do the rules allow a connection?",
-    (mesh, said) => {
-      const [source, destination, port = ""] = said.split(/[\s,]+/).map(text);
+    (mesh, input) => {
+      const [source, destination, port = ""] = input.split(/[\s,]+/).map(text);
       return `/allowed?source=${source}&destination=${destination ?? ""}&port=${port}`;
     },
     "From, to and port, such as: laptop web-1 443",
@@ -24,10 +24,14 @@ const QUESTIONS = {
   plan: ["The interface, and pending changes", (mesh) => `/meshes/${mesh}/plan`],
   without: [
     "What would change without a member?",
-    (mesh, said) => `/meshes/${mesh}/plan?without=${text(said)}`,
+    (mesh, input) => `/meshes/${mesh}/plan?without=${text(input)}`,
     "Member",
   ],
-  query: ["Query the members", (mesh, said) => `/meshes/${mesh}/query?expression=${text(said)}`, "JMESPath expression"],
+  query: [
+    "Query the members",
+    (mesh, input) => `/meshes/${mesh}/query?expression=${text(input)}`,
+    "JMESPath expression",
+  ],
   export: ["This node as a file for wg-quick", (mesh) => `/meshes/${mesh}/wg-quick`],
   configuration: ["A configuration file with every key", () => "/configuration"],
   check: ["Check a configuration file", null, "Configuration file"],
@@ -37,23 +41,23 @@ const QUESTIONS = {
 export function lookUp(client, meshes, first) {
   const result = h("div", { class: "answer" });
   const names = Object.entries(QUESTIONS).map(([name, [title]]) => [name, title]);
-  const typed = field("Input", h("textarea", { name: "input", rows: 1, spellcheck: "false" }));
+  const inputField = field("Input", h("textarea", { name: "input", rows: 1, spellcheck: "false" }));
   const pick = choice("question", names, "doctor");
   const adapt = () => {
     const [, , label] = QUESTIONS[pick.value];
-    typed.hidden = !label;
-    typed.firstChild.textContent = label ?? "";
-    typed.querySelector("textarea").rows = pick.value === "check" ? 8 : 1;
+    inputField.hidden = !label;
+    inputField.firstChild.textContent = label ?? "";
+    inputField.querySelector("textarea").rows = pick.value === "check" ? 8 : 1;
     result.replaceChildren();
   };
   pick.addEventListener("change", adapt);
   adapt();
-  const parts = [field("Question", pick), meshes.length > 1 ? chosenMesh(meshes, first) : null, typed, result];
+  const parts = [field("Question", pick), meshes.length > 1 ? meshField(meshes, first) : null, inputField, result];
   open("Look up", parts, "Look up", async ({ question, mesh = first, input }) => {
     const path = QUESTIONS[question][1];
     const answer = path
       ? await client.get(path(mesh, input.trim()))
-      : await client.ask("POST", "/configuration/check", { text: input });
+      : await client.request("POST", "/configuration/check", { text: input });
     result.replaceChildren(...shown(answer));
   });
 }
@@ -68,10 +72,10 @@ export function shown(value) {
     (one && typeof one === "object" && [one].flat().some((each) => each && typeof each === "object")) ||
     String(one).includes("\n");
   const short = parts.filter((part) => !isLong(part));
-  const fields = short.flatMap(([name, one]) => [h("dt", {}, words(name)), h("dd", {}, cell(name, one) || "–")]);
+  const fields = short.flatMap(([name, one]) => [h("dt", {}, heading(name)), h("dd", {}, cell(name, one) || "–")]);
   return [
     fields.length ? h("dl", {}, fields) : null,
-    ...parts.filter(isLong).flatMap(([name, one]) => [h("h3", {}, words(name)), ...shown(one)]),
+    ...parts.filter(isLong).flatMap(([name, one]) => [h("h3", {}, heading(name)), ...shown(one)]),
   ].filter(Boolean);
 }
 
@@ -91,7 +95,7 @@ export function table(rows, columns = null, action = null) {
       h(
         "tr",
         {},
-        names.map((name) => h("th", {}, words(name))),
+        names.map((name) => h("th", {}, heading(name))),
         action ? h("th", {}) : null,
       ),
       rows.map((row) =>
@@ -106,7 +110,7 @@ export function table(rows, columns = null, action = null) {
   );
 }
 
-const words = (name) => name.replaceAll("_", " ");
+const heading = (name) => name.replaceAll("_", " ");
 const TIMES = new Set(["at", "since", "expires", "made", "listed", "time"]);
 
 function cell(name, value) {

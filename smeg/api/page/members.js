@@ -1,8 +1,8 @@
 // Changes what members may do: evicts them, makes them admins, and grants or revokes rights. Also changes this node.
 
-import { choice, chosenMesh, close, field, LABEL, open } from "./dialog.js";
+import { choice, meshField, close, field, LABEL, open } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h, listed, reason } from "./words.js";
+import { errorText, h, splitWords } from "./words.js";
 
 const meshesOf = (world, node) => world.meshes.filter((mesh) => node.rows.has(mesh.id));
 
@@ -12,7 +12,7 @@ export function removeDevice(client, device, changed) {
     [h("p", {}, "It loses its connection within seconds. To use it again, add it as a new device.")],
     "Remove",
     async () => {
-      await client.ask("DELETE", `/meshes/${device.mesh}/devices/${device.name}`);
+      await client.request("DELETE", `/meshes/${device.mesh}/devices/${device.name}`);
       close();
       changed(`${device.name} was removed`);
     },
@@ -26,7 +26,7 @@ export function evictDevice(client, device, changed) {
     [h("p", {}, `It loses its connection through ${device.via} within seconds. Its key can never be used again.`)],
     "Evict",
     async () => {
-      await client.ask("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
+      await client.request("POST", `/meshes/${device.mesh}/evictions`, { node: device.address });
       close();
       changed(`${device.name} was evicted`);
     },
@@ -41,7 +41,7 @@ export async function warn(client, form, button, mesh, node = "") {
   form.dataset.warned = mesh;
   const all = (part) => losses.map((loss) => loss[part]).join("; ");
   throw Object.assign(new Error(all("message")), {
-    hint: `${all("hint")}. Press ${button} again to go on all the same.`,
+    hint: `${all("hint")}. Press ${button} again to continue anyway.`,
   });
 }
 
@@ -53,13 +53,13 @@ export function evict(client, world, node, changed) {
       {},
       `${node.name} loses its connection to all members within seconds, and can never come back with its present keys. You cannot undo this.`,
     ),
-    meshes.length > 1 ? chosenMesh(meshes) : null,
+    meshes.length > 1 ? meshField(meshes) : null,
     field("Reason (every member can read it)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
     h(
       "label",
       { class: "check" },
       h("input", { name: "guests", type: "checkbox" }),
-      "Evict the members that it let in, too",
+      "Evict the members that it admitted, too",
     ),
     field(`Type ${node.name}`, h("input", { name: "name", required: true, autocomplete: "off" })),
   ];
@@ -70,11 +70,11 @@ export function evict(client, world, node, changed) {
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
       if (name !== node.name) throw Object.assign(new Error("This is not its name."), { hint: `type ${node.name}` });
       await warn(client, form, "Evict", mesh, node.id);
-      const asked = { node: node.id, reason, with_guests: guests === "on" };
-      const { tunnels } = await client.ask("POST", `/meshes/${mesh}/evictions`, asked);
+      const body = { node: node.id, reason, with_guests: guests === "on" };
+      const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
       close();
       changed(`${node.name} was evicted`);
-      followEviction(client, mesh, node.name, tunnels, changed).catch((error) => changed(reason(error)));
+      followEviction(client, mesh, node.name, tunnels, changed).catch((error) => changed(errorText(error)));
     },
     true,
   );
@@ -83,9 +83,9 @@ export function evict(client, world, node, changed) {
 // Says when all living members have removed their tunnels, or who has not after some seconds.
 async function followEviction(client, mesh, name, tunnels, changed) {
   let waiting = [];
-  for (let turn = 0; turn < 10; turn++) {
-    const asked = tunnels.map((key) => client.get(`/meshes/${mesh}/evictions?wireguard=${encodeURIComponent(key)}`));
-    const answers = await Promise.all(asked);
+  for (let attempt = 0; attempt < 10; attempt++) {
+    const body = tunnels.map((key) => client.get(`/meshes/${mesh}/evictions?wireguard=${encodeURIComponent(key)}`));
+    const answers = await Promise.all(body);
     waiting = answers.flatMap((answer) => answer.waiting.map((member) => member.name));
     if (!waiting.length) {
       const unreached = answers[0].unreached.map((member) => member.name).join(", ");
@@ -94,7 +94,9 @@ async function followEviction(client, mesh, name, tunnels, changed) {
     }
     await new Promise((done) => setTimeout(done, 1000));
   }
-  changed(`Not heard yet whether they have removed their tunnels to ${name}: ${[...new Set(waiting)].join(", ")}`);
+  changed(
+    `These members have not confirmed yet that they removed their tunnels to ${name}: ${[...new Set(waiting)].join(", ")}`,
+  );
 }
 
 export async function admins(client, world, mesh, changed, chosen = null) {
@@ -138,7 +140,7 @@ export async function admins(client, world, mesh, changed, chosen = null) {
     ],
     root && others.length ? "Make admin" : null,
     async ({ node }) => {
-      const { admin } = await client.ask("POST", `/meshes/${mesh.id}/admins`, { node });
+      const { admin } = await client.request("POST", `/meshes/${mesh.id}/admins`, { node });
       close();
       changed(`${admin} is an admin of ${mesh.name}`);
     },
@@ -161,10 +163,10 @@ function removeAdmin(client, mesh, row, changed) {
     `Take the rights of an admin from ${name}?`,
     fields,
     "Remove",
-    async (said) => {
-      await client.ask(
+    async (values) => {
+      await client.request(
         "DELETE",
-        `/meshes/${mesh.id}/admins/${row.node || row.key}${said.undo && `?undo=${said.undo}`}`,
+        `/meshes/${mesh.id}/admins/${row.node || row.key}${values.undo && `?undo=${values.undo}`}`,
       );
       close();
       changed(`${name} is no longer an admin of ${mesh.name}`);
@@ -187,7 +189,7 @@ function forgetRoot(client, mesh, changed) {
     ],
     "Delete",
     async () => {
-      await client.ask("DELETE", `/meshes/${mesh.id}/root-key`);
+      await client.request("DELETE", `/meshes/${mesh.id}/root-key`);
       close();
       changed(`The root key of ${mesh.name} is not on this node any more`);
     },
@@ -199,7 +201,7 @@ export function rights(client, world, node, changed) {
   const meshes = meshesOf(world, node);
   const tagsIn = (mesh) => node.rows.get(mesh).tags ?? [];
   const tagged = h("input", { name: "tags", placeholder: "server …", autocomplete: "off" });
-  const pick = meshes.length > 1 ? chosenMesh(meshes) : null;
+  const pick = meshes.length > 1 ? meshField(meshes) : null;
   const fill = () => (tagged.value = tagsIn(pick?.querySelector("select").value ?? meshes[0].id).join(" "));
   pick?.addEventListener("change", fill);
   fill();
@@ -225,8 +227,9 @@ export function rights(client, world, node, changed) {
     ),
   ];
   open(`Rights of ${node.name}`, fields, "Change", async ({ mesh = meshes[0].id, how, exit, prefixes, role, tags }) => {
-    const change = (way, asked) => client.ask("POST", `/meshes/${mesh}/${way}`, { node: node.id, ...asked });
-    const [before, after] = [tagsIn(mesh), listed(tags.toLowerCase())];
+    const change = (operation, body) =>
+      client.request("POST", `/meshes/${mesh}/${operation}`, { node: node.id, ...body });
+    const [before, after] = [tagsIn(mesh), splitWords(tags.toLowerCase())];
     const given = after.filter((tag) => !before.includes(tag));
     const taken = before.filter((tag) => !after.includes(tag));
     if (given.length) await change("grants", { tags: given });
@@ -235,8 +238,8 @@ export function rights(client, world, node, changed) {
       close();
       return changed(`${node.name} has ${after.length ? `the tags ${after.join(", ")}` : "no tags"}`);
     }
-    const asked = { exit: exit === "on", prefixes: listed(prefixes) };
-    const now = await change(how, how === "grants" && role ? { ...asked, role } : asked);
+    const body = { exit: exit === "on", prefixes: splitWords(prefixes) };
+    const now = await change(how, how === "grants" && role ? { ...body, role } : body);
     const routes = now.prefixes.includes("::/0") ? "any route" : now.prefixes.join(", ") || "no routes";
     close();
     changed(`${now.name} is a ${now.role}, may advertise ${routes}, and ${now.exit ? "can" : "cannot"} be an exit`);
@@ -246,7 +249,7 @@ export function rights(client, world, node, changed) {
 export function rename(client, world, node, changed) {
   const meshes = meshesOf(world, node);
   const fields = [
-    meshes.length > 1 ? chosenMesh(meshes) : null,
+    meshes.length > 1 ? meshField(meshes) : null,
     field(
       "Alias",
       h("input", { name: "alias", value: node.first.alias, maxlength: 63, pattern: LABEL, placeholder: node.name }),
@@ -255,8 +258,8 @@ export function rename(client, world, node, changed) {
     field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
   ];
   open("This node", fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
-    await client.ask("PUT", `/meshes/${mesh}/alias`, { alias });
-    await client.ask("PUT", `/meshes/${mesh}/description`, { description });
+    await client.request("PUT", `/meshes/${mesh}/alias`, { alias });
+    await client.request("PUT", `/meshes/${mesh}/description`, { description });
     close();
     changed("Saved; the other members know within a second");
   });
@@ -271,7 +274,7 @@ export function services(client, world, node, changed) {
         type: "button",
         class: "danger",
         onclick: async () => {
-          await client.ask("DELETE", `/meshes/${mesh}/services/${row.name}?protocol=${row.protocol}`);
+          await client.request("DELETE", `/meshes/${mesh}/services/${row.name}?protocol=${row.protocol}`);
           close();
           changed(`${row.name} is no longer announced`);
         },
@@ -283,7 +286,7 @@ export function services(client, world, node, changed) {
     ...known.map((mesh) =>
       table(node.rows.get(mesh.id).services, ["name", "protocol", "port", "text"], withdraw(mesh.id)),
     ),
-    meshes.length > 1 ? chosenMesh(meshes) : null,
+    meshes.length > 1 ? meshField(meshes) : null,
     field("Name", h("input", { name: "name", required: true, maxlength: 15, placeholder: "http" })),
     field("Port", h("input", { name: "port", type: "number", min: 1, max: 65535, required: true })),
     field(
@@ -296,8 +299,8 @@ export function services(client, world, node, changed) {
     field("Attributes (optional)", h("input", { name: "text", placeholder: "path=/" }), "Words with KEY=VALUE."),
   ];
   open("Services on this node", fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
-    const asked = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
-    await client.ask("PUT", `/meshes/${mesh}/services/${name}`, asked);
+    const body = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
+    await client.request("PUT", `/meshes/${mesh}/services/${name}`, body);
     close();
     changed(`${name} is announced`);
   });
@@ -306,8 +309,8 @@ export function services(client, world, node, changed) {
 export function newKey(client, world, node, changed) {
   const meshes = meshesOf(world, node);
   const fields = [
-    h("p", {}, "The address follows from the key, so this node gets a new address. Names lead there."),
-    meshes.length > 1 ? chosenMesh(meshes) : null,
+    h("p", {}, "The address is derived from the key, so this node gets a new one. Names resolve to it."),
+    meshes.length > 1 ? meshField(meshes) : null,
     field(
       "The old address",
       choice("overlap", [
@@ -319,8 +322,8 @@ export function newKey(client, world, node, changed) {
     ),
   ];
   open("Replace the WireGuard key?", fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
-    const asked = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
-    const { address, signer } = await client.ask("POST", `/meshes/${mesh}/keys`, asked);
+    const body = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
+    const { address, signer } = await client.request("POST", `/meshes/${mesh}/keys`, body);
     close();
     changed(`This node is at ${address} as soon as ${signer} has signed it`);
   });

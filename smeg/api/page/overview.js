@@ -5,11 +5,11 @@ import { age, collator, count, h } from "./words.js";
 
 const SERVICES = 12;
 
-export function showOverview(place, world, only, { choose, remove }) {
+export function showOverview(container, world, only, { choose, remove }) {
   const meshes = world.meshes.filter((mesh) => !only || mesh.id === only);
-  if (place.dataset.node) place.scrollTop = 0;
-  delete place.dataset.node;
-  place.replaceChildren(
+  if (container.dataset.node) container.scrollTop = 0;
+  delete container.dataset.node;
+  container.replaceChildren(
     ...meshes.map((mesh) => card(world, mesh, choose)),
     ...services(world, new Set(meshes.map((mesh) => mesh.id)), choose),
     ...devices(world, new Set(meshes.map((mesh) => mesh.id)), remove),
@@ -29,7 +29,7 @@ function card(world, mesh, choose) {
   const clients = rows.filter((row) => row.role === "client").length;
   const leader = world.nodes.get(mesh.leader);
   const fields = [
-    ["Members", `${some(rows.length - clients, "peer")}, ${some(clients, "client")}`],
+    ["Members", `${plural(rows.length - clients, "peer")}, ${plural(clients, "client")}`],
     ["Leader", leader ? link(leader, choose) : "none"],
     ["This node", mesh.address, "mono"],
     ["Interface", `${mesh.interface} (${mesh.backend})`],
@@ -108,7 +108,7 @@ function devices(world, meshes, remove) {
   return [h("h3", {}, "Devices without smeg-node"), h("ul", { class: "services" }, rows)];
 }
 
-const some = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
+const plural = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
 
 const link = (node, choose) =>
   h("button", { class: "plain", type: "button", onclick: () => choose(node.id) }, node.name);

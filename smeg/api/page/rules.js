@@ -1,8 +1,8 @@
 // Shows the rules that say who may reach whom, tries and applies other ones, and says which members enforce them.
 
-import { open, place } from "./dialog.js";
+import { dialogElement, open } from "./dialog.js";
 import { Editor } from "./editor.js";
-import { changes, difference, enforcing, mistakes, standing } from "./rules_parts.js";
+import { changes, difference, enforcing, mistakes, currentRules } from "./rules_parts.js";
 import { h } from "./words.js";
 
 const EXAMPLE = `# Members reach only what a rule allows. This one allows everything:
@@ -20,14 +20,14 @@ allow:
 #   - {from: cy, to: web-1, port: 22, reach: no}
 `;
 const TRIAL = 60; // seconds
-const EVERY = 1000; // milliseconds until it is asked again who enforces the rules
-const SLOWER = 1000; // members from which on that is asked less often
+const POLL_INTERVAL = 1000; // milliseconds between two polls of who enforces the rules
+const MANY_MEMBERS = 1000; // larger meshes are polled less often
 
 // The last line of rules says which version they change. So nobody overwrites the changes of others unnoticed.
 const textOf = ({ text, version }) => text ?? EXAMPLE + (version ? `# version: ${version}\n` : "");
 const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
-const later = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
+const sleep = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export async function rules(client, mesh) {
   const dialog = new Rules(client, mesh, await client.get(`/meshes/${mesh.id}/rules`));
@@ -73,8 +73,8 @@ class Rules {
 
   // Shows news about the rules while the dialog is open.
   async follow() {
-    while (this.state.isConnected && place().open) {
-      await later(this.present.members.length > SLOWER ? 5 * EVERY : EVERY);
+    while (this.state.isConnected && dialogElement().open) {
+      await sleep(this.present.members.length > MANY_MEMBERS ? 5 * POLL_INTERVAL : POLL_INTERVAL);
       // If the API is away, the page says so.
       await this.#refresh().catch(() => {});
     }
@@ -93,7 +93,7 @@ class Rules {
   // What the buttons do. `warned` says whether the press before was of the same button, and only led to a warning.
 
   async check(text) {
-    const found = await this.client.ask("POST", `${this.path}/check`, { text });
+    const found = await this.client.request("POST", `${this.path}/check`, { text });
     const lines = found.mistakes.map((mistake) => mistake.line);
     this.editor.mark(lines);
     this.seen = lines.length ? null : text;
@@ -112,9 +112,9 @@ class Rules {
         return;
       }
     }
-    const asked = { text, replace: warned, ...(isTrial ? { confirm_within: TRIAL } : {}) };
+    const body = { text, replace: warned, ...(isTrial ? { confirm_within: TRIAL } : {}) };
     try {
-      await this.#changed(await this.client.ask("PUT", this.path, asked));
+      await this.#changed(await this.client.request("PUT", this.path, body));
     } catch (error) {
       if (error.code !== "rules-changed") throw error;
       await this.#refresh();
@@ -125,17 +125,17 @@ class Rules {
   }
 
   async keep() {
-    await this.#changed(await this.client.ask("POST", `${this.path}/confirm`));
+    await this.#changed(await this.client.request("POST", `${this.path}/confirm`));
   }
 
   async undo() {
-    await this.#changed(await this.client.ask("POST", `${this.path}/undo`));
+    await this.#changed(await this.client.request("POST", `${this.path}/undo`));
   }
 
   async remove(text, warned) {
     this.warned = "remove";
     if (!warned) throw new Error("Then all members reach everything. To do this, press Remove again.");
-    const removed = await this.client.ask("DELETE", this.path);
+    const removed = await this.client.request("DELETE", this.path);
     // The text stays in the field, so that the rules can be applied again.
     this.draft = this.editor.value;
     await this.#changed(removed);
@@ -145,8 +145,8 @@ class Rules {
   async #changed({ version }) {
     this.result.replaceChildren();
     // The new version can take a moment to be in the answers.
-    for (let turn = 0; turn < 10 && this.present.version < version; turn++) {
-      if (turn) await later(EVERY / 10);
+    for (let attempt = 0; attempt < 10 && this.present.version < version; attempt++) {
+      if (attempt) await sleep(POLL_INTERVAL / 10);
       await this.#refresh();
     }
   }
@@ -181,7 +181,7 @@ class Rules {
   #show() {
     const { present, editor } = this;
     const ends = present.trial_until ? [press("undo", "Undo"), press("keep", "Keep", "main")] : [];
-    update(this.state, standing(present), ...ends);
+    update(this.state, currentRules(present), ...ends);
     this.other.hidden = this.draft === null || isSame(editor.value, textOf(present));
     update(this.other, ...difference(present, textOf(present), () => this.#startAgain()));
     this.trial.hidden = Boolean(present.trial_until);
@@ -198,10 +198,10 @@ class Rules {
 }
 
 // Replaces the contents of an element if they are different, so that a selection and the focus stay where they are.
-function update(place, ...parts) {
-  const made = place.cloneNode(false);
-  made.append(...parts.filter(Boolean));
-  if (!made.isEqualNode(place)) place.replaceChildren(...made.childNodes);
+function update(element, ...parts) {
+  const copy = element.cloneNode(false);
+  copy.append(...parts.filter(Boolean));
+  if (!copy.isEqualNode(element)) element.replaceChildren(...copy.childNodes);
 }
 
-const press = (name, words, kind) => h("button", { name: "press", value: name, class: kind }, words);
+const press = (name, label, kind) => h("button", { name: "press", value: name, class: kind }, label);

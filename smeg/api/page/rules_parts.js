@@ -6,7 +6,7 @@ import { clock, collator, count, h } from "./words.js";
 const SHOWN = 40; // changes, and names, that are listed
 
 // Says which rules count now.
-export function standing({ text, version, by, signed, trial_until: until }) {
+export function currentRules({ text, version, by, signed, trial_until: until }) {
   if (text === null) return h("p", {}, h("b", {}, "No rules. "), "All members reach everything.");
   if (until) return h("p", {}, h("b", {}, `Version ${version} is on trial`), ` until ${clock(until)}`);
   const when = new Date(signed * 1000).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
@@ -70,7 +70,7 @@ const STATES = [
 
 export function enforcing({ text, version, members, phones, gone, lost_by: lost = [] }) {
   if (text === null) return [];
-  const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
+  const found = STATES.map(([state, colour, label]) => [members.filter((row) => row.state === state), colour, label]);
   const parts = found.filter(([rows]) => rows.length);
   const bar = parts.map(([rows, colour]) => {
     const part = h("span", { class: colour });
@@ -87,8 +87,8 @@ export function enforcing({ text, version, members, phones, gone, lost_by: lost 
     h(
       "dl",
       {},
-      parts.flatMap(([rows, colour, words]) => [
-        h("dt", { class: `state ${colour}` }, `${count(rows.length)} ${words}`),
+      parts.flatMap(([rows, colour, label]) => [
+        h("dt", { class: `state ${colour}` }, `${count(rows.length)} ${label}`),
         h("dd", {}, names(rows)),
       ]),
     ),
@@ -106,7 +106,7 @@ function names(rows) {
   return [...groups].map(([problem, all]) => {
     all.sort(collator.compare);
     const more = all.length - SHOWN;
-    const said = `${all.slice(0, SHOWN).join(", ")}${more > 0 ? ` and ${count(more)} others` : ""}`;
-    return h("div", {}, said, problem ? h("small", {}, ` ${problem}`) : null);
+    const list = `${all.slice(0, SHOWN).join(", ")}${more > 0 ? ` and ${count(more)} others` : ""}`;
+    return h("div", {}, list, problem ? h("small", {}, ` ${problem}`) : null);
   });
 }

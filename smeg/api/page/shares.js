@@ -2,17 +2,17 @@
 
 import { close, field, LABEL, open } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h, reason } from "./words.js";
+import { errorText, h } from "./words.js";
 
 export async function shares(client, changed) {
   const { shares: rows, meshes } = await client.get("/shares");
-  const button = (words, method, path, said) => {
+  const button = (label, method, path, message) => {
     const act = async () => {
-      await client.ask(method, path);
+      await client.request(method, path);
       close();
-      changed(said);
+      changed(message);
     };
-    return h("button", { type: "button", onclick: () => act().catch((error) => changed(reason(error))) }, words);
+    return h("button", { type: "button", onclick: () => act().catch((error) => changed(errorText(error))) }, label);
   };
   const switchOfMesh = ({ name, id, ipv4_for_all: all }) => {
     const path = `/meshes/${id}/ipv4`;
@@ -24,7 +24,7 @@ export async function shares(client, changed) {
     state === "self"
       ? button("Stop sharing", "DELETE", `/shares?network=${encodeURIComponent(network)}`, `${network} is not shared`)
       : null;
-  const written = { name: "network", required: true, placeholder: "192.168.1.0/24", autocomplete: "off" };
+  const networkInput = { name: "network", required: true, placeholder: "192.168.1.0/24", autocomplete: "off" };
   open(
     "Shared networks",
     [
@@ -33,7 +33,7 @@ export async function shares(client, changed) {
         ? table(rows, ["network", "range", "name", "site", "mesh", "state"], end)
         : h("p", { class: "hint" }, "No member shares a network."),
       ...meshes.map(switchOfMesh),
-      field("Share a network of this host", h("input", written)),
+      field("Share a network of this host", h("input", networkInput)),
       field(
         "Other addresses",
         h("input", { name: "range", placeholder: "10.201.0.0/24", autocomplete: "off" }),
@@ -47,7 +47,7 @@ export async function shares(client, changed) {
     ],
     "Share",
     async ({ network, range, site }) => {
-      await client.ask("PUT", "/shares", { network, as: range || null, site: site || null });
+      await client.request("PUT", "/shares", { network, as: range || null, site: site || null });
       close();
       changed(`The members can reach ${network}`);
     },

@@ -84,12 +84,12 @@ export function glyph(kind, state, size = 16) {
 }
 
 function recorder() {
-  const said = [];
+  const commands = [];
   return {
-    moveTo: (x, y) => said.push(`M${x} ${y}`),
-    lineTo: (x, y) => said.push(`L${x} ${y}`),
-    arc: (x, y, r) => said.push(`A${r} ${r} 0 1 1 ${x - r} ${y}A${r} ${r} 0 1 1 ${x + r} ${y}`),
-    closePath: () => said.push("Z"),
-    text: () => said.join(""),
+    moveTo: (x, y) => commands.push(`M${x} ${y}`),
+    lineTo: (x, y) => commands.push(`L${x} ${y}`),
+    arc: (x, y, r) => commands.push(`A${r} ${r} 0 1 1 ${x - r} ${y}A${r} ${r} 0 1 1 ${x + r} ${y}`),
+    closePath: () => commands.push("Z"),
+    text: () => commands.join(""),
   };
 }

@@ -5,7 +5,7 @@ import { age, bytes, collator, h, path } from "./words.js";
 
 const HEIGHTS = { wide: 30, narrow: 50 }; // pixels of a row; on a narrow screen it has two lines
 export const NARROW = matchMedia("(max-width: 900px)");
-const SPARE = 6; // additional rows above and below the visible ones
+const OVERSCAN = 6; // additional rows above and below the visible ones
 
 const text = (name) => ({ value: (line) => line.row[name] ?? "", compare: collator.compare });
 const number = (value, show) => ({ value, compare: (one, other) => one - other, show, number: true });
@@ -54,8 +54,8 @@ function named(line) {
 }
 
 export class Table {
-  constructor(place, { onchoose }) {
-    this.place = place;
+  constructor(container, { onchoose }) {
+    this.container = container;
     this.onchoose = onchoose;
     this.lines = [];
     this.shown = [];
@@ -70,10 +70,10 @@ export class Table {
     );
     this.body = h("div", { class: "rows", role: "rowgroup" });
     this.none = h("p", { class: "none", hidden: true }, "No member matches.");
-    place.append(this.head, this.body, this.none);
-    place.addEventListener("scroll", () => this.#later());
-    place.addEventListener("keydown", (event) => this.#key(event));
-    new ResizeObserver(() => this.#later()).observe(place);
+    container.append(this.head, this.body, this.none);
+    container.addEventListener("scroll", () => this.#later());
+    container.addEventListener("keydown", (event) => this.#key(event));
+    new ResizeObserver(() => this.#later()).observe(container);
   }
 
   get height() {
@@ -101,7 +101,7 @@ export class Table {
         this.lines.push({ node, row, mesh: meshes.get(id), words: words.join("\n").toLowerCase() });
       }
     }
-    this.place.classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
+    this.container.classList.toggle("one-mesh", Boolean(only) || meshes.size < 2);
     this.arrange();
   }
 
@@ -119,7 +119,7 @@ export class Table {
     );
     this.shown = keyed.map(([, line]) => line);
     this.matching = wanted.length || this.states.size ? new Set(this.shown.map((line) => line.node.id)) : null;
-    this.place.setAttribute("aria-rowcount", this.shown.length + 1);
+    this.container.setAttribute("aria-rowcount", this.shown.length + 1);
     this.none.hidden = this.shown.length > 0 || !this.lines.length;
     this.#later();
   }
@@ -128,9 +128,9 @@ export class Table {
     this.chosen = id;
     const at = this.shown.findIndex((line) => line.node.id === id);
     if (reveal && at >= 0) {
-      const room = this.place.clientHeight - 2 * this.height;
-      if (at * this.height < this.place.scrollTop) this.place.scrollTop = at * this.height;
-      else if (at * this.height > this.place.scrollTop + room) this.place.scrollTop = at * this.height - room;
+      const room = this.container.clientHeight - 2 * this.height;
+      if (at * this.height < this.container.scrollTop) this.container.scrollTop = at * this.height;
+      else if (at * this.height > this.container.scrollTop + room) this.container.scrollTop = at * this.height - room;
     }
     this.#later();
   }
@@ -168,17 +168,17 @@ export class Table {
   }
 
   #fill() {
-    const first = Math.max(0, Math.floor(this.place.scrollTop / this.height) - SPARE);
+    const first = Math.max(0, Math.floor(this.container.scrollTop / this.height) - OVERSCAN);
     const last = Math.min(
       this.shown.length,
-      Math.ceil((this.place.scrollTop + this.place.clientHeight) / this.height) + SPARE,
+      Math.ceil((this.container.scrollTop + this.container.clientHeight) / this.height) + OVERSCAN,
     );
     this.body.style.height = `${this.shown.length * this.height}px`;
     const rows = this.shown.slice(first, last).map((line, index) => this.#line(line, first + index));
     this.body.replaceChildren(...rows);
   }
 
-  #line(line, place) {
+  #line(line, index) {
     const cells = COLUMNS.map((column) => {
       const value = column.value(line);
       const inside = column.cell ? column.cell(line) : [column.show ? column.show(value) : value];
@@ -192,18 +192,18 @@ export class Table {
       );
     });
     const chosen = line.node.id === this.chosen;
-    const made = h(
+    const element = h(
       "div",
-      { class: `row ${line.row.state}`, role: "row", "aria-rowindex": place + 2, "aria-selected": String(chosen) },
+      { class: `row ${line.row.state}`, role: "row", "aria-rowindex": index + 2, "aria-selected": String(chosen) },
       cells,
     );
-    made.addEventListener("click", (event) => this.onchoose(line.node.id, event.shiftKey));
-    made.style.transform = `translateY(${place * this.height}px)`;
-    return made;
+    element.addEventListener("click", (event) => this.onchoose(line.node.id, event.shiftKey));
+    element.style.transform = `translateY(${index * this.height}px)`;
+    return element;
   }
 
   #key(event) {
-    const page = Math.floor(this.place.clientHeight / this.height) - 2;
+    const page = Math.floor(this.container.clientHeight / this.height) - 2;
     const by = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity }[event.key];
     if (by === undefined || !this.shown.length) return;
     event.preventDefault();

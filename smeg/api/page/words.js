@@ -32,10 +32,10 @@ export function path(row) {
 }
 
 // An error of the API in one line, with what to do about it.
-export const reason = (error) => [error.message, error.hint].filter(Boolean).join(". ");
+export const errorText = (error) => [error.message, error.hint].filter(Boolean).join(". ");
 
 // The words of a text that somebody typed, with blanks or commas between them.
-export const listed = (text) => text.split(/[\s,]+/).filter(Boolean);
+export const splitWords = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 export const count = (number) => number.toLocaleString("en");
 
@@ -43,15 +43,15 @@ export const clock = (seconds) => new Date(seconds * 1000).toLocaleTimeString("e
 
 // Creates an element: h("button", {class: "main", onclick: f}, "text", element, …)
 export function h(tag, properties = {}, ...children) {
-  const made = document.createElement(tag);
+  const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties)) {
     if (value === undefined || value === null || value === false) continue;
-    if (name.startsWith("on")) made.addEventListener(name.slice(2), value);
-    else if (name === "value" || name === "checked") made[name] = value;
-    else made.setAttribute(name, value === true ? "" : value);
+    if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (name === "value" || name === "checked") element[name] = value;
+    else element.setAttribute(name, value === true ? "" : value);
   }
-  made.append(...children.flat().filter((child) => child !== undefined && child !== null && child !== false));
-  return made;
+  element.append(...children.flat().filter((child) => child !== undefined && child !== null && child !== false));
+  return element;
 }
 
 export const byId = (id) => document.getElementById(id);

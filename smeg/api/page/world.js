@@ -1,7 +1,7 @@
 // The state of the meshes, combined from the answers of the API. A node that is in several meshes appears once.
 
-const KEPT = 180; // samples of traffic that are kept for each node
-const KEPT_EVENTS = 400;
+const MAX_SAMPLES = 180; // samples of traffic that are kept for each node
+const MAX_EVENTS = 400;
 
 export class World {
   constructor() {
@@ -9,14 +9,14 @@ export class World {
     this.meshes = [];
     this.nodes = new Map(); // by node id
     this.devices = []; // devices without smeg-node, each behind a peer
-    this.ghosts = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
+    this.distantMeshes = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
     this.events = []; // newest first
     this.traffic = new Map(); // by node id: {at: [], received: [], sent: []}
     this.fetched = 0;
   }
 
   // `members` has one answer of the API for each mesh, in the order of `meshes`.
-  take(status, meshes, members, routes, now) {
+  update(status, meshes, members, routes, now) {
     this.status = status;
     this.meshes = meshes;
     this.fetched = now;
@@ -33,13 +33,13 @@ export class World {
     for (const node of nodes.values()) {
       if (node.rows.size > 1) node.marks.add("bridge");
       node.first = node.rows.values().next().value;
-      node.state = worst([...node.rows.values()].map((row) => row.state));
+      node.state = bestState([...node.rows.values()].map((row) => row.state));
     }
     this.nodes = nodes;
     this.devices = meshes.flatMap((mesh, index) =>
       (members[index].statics ?? []).map((row) => ({ ...row, mesh: mesh.id })),
     );
-    this.ghosts = this.#beyond(routes);
+    this.distantMeshes = this.#beyond(routes);
     for (const node of nodes.values()) this.#sample(node, now);
   }
 
@@ -47,20 +47,20 @@ export class World {
   #beyond(routes) {
     const ids = new Map(this.meshes.map((mesh) => [mesh.name, mesh.id]));
     const found = new Map();
-    for (const way of routes) {
-      if (!way.node || (way.state !== "chosen" && way.state !== "standby")) continue;
-      const node = this.nodes.get(way.node);
-      if (way.path.length > 1) node?.marks.add("bridge");
-      if (way.bridges.length >= way.path.length && way.bridges.length === 1) {
-        node?.marks.add(way.prefix === "::/0" ? "exit" : "behind");
+    for (const route of routes) {
+      if (!route.node || (route.state !== "chosen" && route.state !== "standby")) continue;
+      const node = this.nodes.get(route.node);
+      if (route.path.length > 1) node?.marks.add("bridge");
+      if (route.bridges.length >= route.path.length && route.bridges.length === 1) {
+        node?.marks.add(route.prefix === "::/0" ? "exit" : "behind");
       }
-      for (let step = 1; step < way.path.length; step++) {
-        const name = way.path[step];
+      for (let step = 1; step < route.path.length; step++) {
+        const name = route.path[step];
         if (ids.has(name)) continue;
-        const before = way.path[step - 1];
-        const ghost = found.get(name) ?? { name, from: ids.get(before) ?? before, bridges: new Set() };
-        ghost.bridges.add(step === 1 ? way.node : way.bridges[step - 1]);
-        found.set(name, ghost);
+        const before = route.path[step - 1];
+        const distant = found.get(name) ?? { name, from: ids.get(before) ?? before, bridges: new Set() };
+        distant.bridges.add(step === 1 ? route.node : route.bridges[step - 1]);
+        found.set(name, distant);
       }
     }
     return [...found.values()];
@@ -68,27 +68,27 @@ export class World {
 
   #sample(node, now) {
     const rows = [...node.rows.values()];
-    const kept = this.traffic.get(node.id) ?? { at: [], received: [], sent: [] };
-    kept.at.push(now);
-    kept.received.push(rows.reduce((sum, row) => sum + row.received, 0));
-    kept.sent.push(rows.reduce((sum, row) => sum + row.sent, 0));
-    if (kept.at.length > KEPT) for (const list of Object.values(kept)) list.shift();
-    this.traffic.set(node.id, kept);
+    const samples = this.traffic.get(node.id) ?? { at: [], received: [], sent: [] };
+    samples.at.push(now);
+    samples.received.push(rows.reduce((sum, row) => sum + row.received, 0));
+    samples.sent.push(rows.reduce((sum, row) => sum + row.sent, 0));
+    if (samples.at.length > MAX_SAMPLES) for (const list of Object.values(samples)) list.shift();
+    this.traffic.set(node.id, samples);
   }
 
   // Bytes per second between samples. A counter that went back was reset.
   rates(id, which) {
-    const kept = this.traffic.get(id);
-    if (!kept) return [];
-    return kept.at.slice(1).map((at, index) => {
-      const passed = (at - kept.at[index]) / 1000;
-      return passed > 0 ? Math.max(0, kept[which][index + 1] - kept[which][index]) / passed : 0;
+    const samples = this.traffic.get(id);
+    if (!samples) return [];
+    return samples.at.slice(1).map((at, index) => {
+      const elapsed = (at - samples.at[index]) / 1000;
+      return elapsed > 0 ? Math.max(0, samples[which][index + 1] - samples[which][index]) / elapsed : 0;
     });
   }
 
-  happened(event) {
+  addEvent(event) {
     this.events.unshift(event);
-    this.events.length = Math.min(this.events.length, KEPT_EVENTS);
+    this.events.length = Math.min(this.events.length, MAX_EVENTS);
   }
 
   get self() {
@@ -102,13 +102,13 @@ export class World {
 
 const ORDER = ["quarantined", "pruned", "daemon-down", "alive"];
 
-// The state of a node in several meshes: the best one, as in the other pictures of the project.
-function worst(states) {
+// The state of a node in several meshes is the best one, as in `smeg-cli get-graph`.
+function bestState(states) {
   return ORDER.findLast((state) => states.includes(state)) ?? "alive";
 }
 
 // The path with the fewest tunnels. Peers of a mesh reach each other, and clients the peers in their `via`.
-export function wayBetween(world, from, to) {
+export function pathBetween(world, from, to) {
   const before = new Map([[from, null]]);
   const queue = [from];
   while (queue.length) {
@@ -122,9 +122,9 @@ export function wayBetween(world, from, to) {
     }
   }
   if (!before.has(to)) return null;
-  const way = [];
-  for (let at = to; at !== null; at = before.get(at)) way.unshift(at);
-  return way;
+  const path = [];
+  for (let at = to; at !== null; at = before.get(at)) path.unshift(at);
+  return path;
 }
 
 function neighbours(world, id, to) {
@@ -136,10 +136,10 @@ function neighbours(world, id, to) {
       continue;
     }
     for (const other of world.nodes.values()) {
-      const there = other.rows.get(mesh);
-      if (!there || there.state === "pruned" || there.state === "quarantined") continue;
-      const reached = there.role === "peer" || there.via.some((one) => one.node === id);
-      if (reached && (other.id === to || other.rows.size > 1 || there.role === "peer")) found.push(other.id);
+      const otherRow = other.rows.get(mesh);
+      if (!otherRow || otherRow.state === "pruned" || otherRow.state === "quarantined") continue;
+      const reached = otherRow.role === "peer" || otherRow.via.some((one) => one.node === id);
+      if (reached && (other.id === to || other.rows.size > 1 || otherRow.role === "peer")) found.push(other.id);
     }
   }
   return found.filter((other) => world.nodes.has(other));
