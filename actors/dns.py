@@ -136,7 +136,7 @@ class DnsActor(Actor):
         if self._resolved is not None and self._servers:
             failed = self._resolved.look(str(next(iter(self._servers.values()))), now)
             if failed is not None:
-                self.runtime.log("warning", "resolved was not told", problem=str(failed))
+                self.runtime.log("warning", "could not register with systemd-resolved", problem=str(failed))
 
     def _zones(self, mesh: str) -> tuple[str, ...]:
         """The zones of a mesh for which resolvers have to ask this server."""

@@ -70,11 +70,8 @@ class HostsActor(Actor):
             self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
 
     def _write(self, now: float) -> Iterable[Message]:
-        self._written_version, self._write_at, self._earliest_write = (
-            self._zone.version,
-            now + CHECK_INTERVAL,
-            now + MIN_WRITE_INTERVAL,
-        )
+        self._written_version = self._zone.version
+        self._write_at, self._earliest_write = now + CHECK_INTERVAL, now + MIN_WRITE_INTERVAL
         meshes = self._zone.meshes()
         names = without(_clashing(meshes), self._zone.given())
         taken = self._short_names.known([label for label, _, _ in names], meshes.keys(), now)

@@ -93,9 +93,8 @@ def _speed(facts: Facts) -> Iterable[Finding]:
     if version:
         steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
         # The process of wireguard-go goes on during a restart of smeg-node, so that no packet is lost.
-        steps += (
-            ["stop smeg-node and start it, because a restart keeps the old one"] if facts.daemon is not None else []
-        )
+        if facts.daemon is not None:
+            steps.append("stop smeg-node and start it, because a restart keeps the old one")
         message = f"wireguard-go {version} is slow: newer versions are about five times as fast"
         yield Finding("wireguard", State.WARNING, message, "; then ".join(steps))
 

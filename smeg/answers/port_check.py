@@ -90,10 +90,8 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
         message += ", so this node can only be a client" if client and port is not None and not reached else ""
         names = [firewall.name for firewall in facts.firewalls]
         message += f"; active here: {with_and(names)}" if names else ""
-        is_minor = reached or client or port is None
-        yield Finding(
-            "firewall", State.WARNING if is_minor else State.WRONG, message, _how_to_open(facts, port, test.interface)
-        )
+        state = State.WARNING if reached or client or port is None else State.WRONG
+        yield Finding("firewall", state, message, _how_to_open(facts, port, test.interface))
     if good:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")

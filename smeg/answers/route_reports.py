@@ -294,12 +294,11 @@ class Reports:
         view = self.views[mesh]
         path, paths = self._path_of(view, route, to)
         if path is None:
-            return self._steps_to_member(
-                view, to, route.via, f"{route.prefix} is reached through {view.called(route.via)}"
-            )
+            rule = f"{route.prefix} is reached through {view.called(route.via)}"
+            return self._steps_to_member(view, to, route.via, rule)
         _, rule = self._state_and_rule(path, paths, chosen=True)
-        what = f"{route.prefix} is the most specific route to {to}: {rule}"
-        steps = self._steps_to_member(view, to, route.via, what)
+        rule = f"{route.prefix} is the most specific route to {to}: {rule}"
+        steps = self._steps_to_member(view, to, route.via, rule)
         *before, last = path.path.hops
         at, mesh_name = self._bridge_name(view, last), self._mesh_name(last)
         for hop in reversed(before):

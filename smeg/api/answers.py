@@ -14,6 +14,7 @@ from smeg.api.daemon import status_of
 from smeg.cli.program import problem_fields
 from smeg.errors import Problem, SmegError
 
+PREDECESSOR_PREFIX = "/api/v1"
 _MAX_MISTAKES = 5
 """The most mistakes of one request that are reported."""
 
@@ -26,11 +27,18 @@ def error_response(status: int, problem: Problem) -> Response:
     return json({"error": problem_fields(problem)}, status)
 
 
+def _predecessor_error(problem: Problem) -> Response:
+    """An error in the predecessor's form, `{"error": "…"}`."""
+    status = 400 if problem.code == "no-token" else status_of(problem)
+    return json({"error": str(Problem(**problem_fields(problem)))}, status)
+
+
 def install_error_handlers(app: FastAPI) -> None:
-    """Have all errors answered in the same form."""
 
     @app.exception_handler(SmegError)
     def smeg_error(request: Request, error: SmegError) -> Response:
+        if request.url.path.startswith(f"{PREDECESSOR_PREFIX}/"):
+            return _predecessor_error(error.problem)
         return error_response(status_of(error.problem), error.problem)
 
     @app.exception_handler(RequestValidationError)

@@ -12,7 +12,7 @@ from fastapi.staticfiles import StaticFiles
 
 from smeg import __version__
 from smeg.api import admins, changing, configuration, events, exits, pictures, predecessor_paths, reading, rules, shares
-from smeg.api.answers import install_error_handlers, known_parameters
+from smeg.api.answers import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
 from smeg.api.daemon import Daemon
 from smeg.api.models import Failure
 
@@ -58,7 +58,7 @@ def make_app(daemon: Daemon) -> FastAPI:
         app.include_router(module.router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         predecessor_paths.router,
-        prefix="/api/v1",
+        prefix=PREDECESSOR_PREFIX,
         responses={status: errors[status] for status in (401, 403, 408, 413, 415, 422, 429)},
         dependencies=dependencies,
         tags=["predecessor"],

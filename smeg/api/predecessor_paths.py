@@ -16,11 +16,10 @@ from pydantic import BaseModel, Field
 
 from smeg.api import bodies
 from smeg.api.answers import json
-from smeg.api.daemon import Asked, Daemon, status_of
+from smeg.api.daemon import Asked, Daemon
 from smeg.api.notations import WHOLE, Alias, Label, Token
 from smeg.api.reading import Mesh
 from smeg.cli.inviting import JOIN_TIMEOUT
-from smeg.cli.program import problem_fields
 from smeg.errors import LocalError, SmegError
 
 Row = Mapping[str, Any]
@@ -113,47 +112,35 @@ router = APIRouter(responses=_ERRORS)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
 def meshes(daemon: Asked) -> Response:
     """All meshes with their nodes."""
-    try:
-        known = daemon.ask("list-meshes").get("meshes") or []
-        return json([_mesh(daemon, str(row.get("id", ""))) for row in known])
-    except SmegError as error:
-        return _failed(error)
+    known = daemon.ask("list-meshes").get("meshes") or []
+    return json([_mesh(daemon, str(row.get("id", ""))) for row in known])
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
 def mesh(daemon: Asked, mesh: Mesh) -> Response:
     """A mesh with its nodes."""
-    try:
-        return json(_mesh(daemon, mesh))
-    except SmegError as error:
-        return _failed(error)
+    return json(_mesh(daemon, mesh))
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
 def create(daemon: Asked, body: OldCreating) -> Response:
     """Make a mesh."""
-    try:
-        _refuse_port(body.port)
-        name = body.name or f"mesh-{secrets.token_hex(4)}"
-        mesh_id = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
-        _describe(daemon, mesh_id, body)
-        return json({"meshid": mesh_id, **body.notes()})
-    except SmegError as error:
-        return _failed(error)
+    _refuse_port(body.port)
+    name = body.name or f"mesh-{secrets.token_hex(4)}"
+    mesh_id = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
+    _describe(daemon, mesh_id, body)
+    return json({"meshid": mesh_id, **body.notes()})
 
 
 @router.post("/mesh/join", response_model=OldJoined, name="old_join")
 def join(daemon: Asked, body: OldJoining) -> Response:
     """Join a mesh."""
-    try:
-        _refuse_port(body.port)
-        if not body.bootstrap.startswith("smeg"):
-            raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
-        joined = daemon.ask("join-mesh", {"token": body.bootstrap}, JOIN_TIMEOUT)
-        _describe(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
-        return json({"status": "success", **body.notes()})
-    except SmegError as error:
-        return _failed(error)
+    _refuse_port(body.port)
+    if not body.bootstrap.startswith("smeg"):
+        raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
+    joined = daemon.ask("join-mesh", {"token": body.bootstrap}, JOIN_TIMEOUT)
+    _describe(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
+    return json({"status": "success", **body.notes()})
 
 
 def _describe(daemon: Daemon, mesh: str, body: OldSettings) -> None:
@@ -167,12 +154,6 @@ def _refuse_port(port: int | None) -> None:
         raise LocalError(
             "port-configured", "set the port of a mesh with wireguardPort in the configuration of smeg-node"
         )
-
-
-def _failed(error: SmegError) -> Response:
-    fields = problem_fields(error.problem)
-    status = 400 if error.problem.code == "no-token" else status_of(error.problem)
-    return json({"error": f"{fields['message']} ({fields['hint']})" if fields["hint"] else fields["message"]}, status)
 
 
 def _mesh(daemon: Daemon, name: str) -> dict[str, Any]:

@@ -6,6 +6,7 @@ import os
 import socket
 import sys
 from collections.abc import Iterable, Mapping
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -112,10 +113,7 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> di
         if not is_predecessor_file(text):
             raise
     found = translate(text)
-    keys = [
-        {"line": row.line, "key": row.key, "value": row.value, "now": row.now, "why": row.why} for row in found.keys
-    ]
-    return {"predecessor": True, "keys": keys, "configuration": found.text}
+    return {"predecessor": True, "keys": [asdict(row) for row in found.keys], "configuration": found.text}
 
 
 def default_config_file() -> Path:

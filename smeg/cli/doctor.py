@@ -15,8 +15,8 @@ from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured, default_config
 from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, Ask, with_settings
+from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.tables import Row, clean, coloured, object_of, rows_of
-from smeg.cli.typed_commands import with_sudo_in_text
 from smeg.errors import LocalError, Problem, SmegError
 
 if TYPE_CHECKING:
@@ -104,11 +104,8 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
 
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
-    member_ports = daemon.member_ports if daemon is not None else ()
-    others = [
-        ("tcp", GOSSIP_PORT),
-        *(("udp", port) for port in member_ports[:_MAX_MEMBER_PORTS] or (config.wireguard_port,)),
-    ]
+    udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
+    others = [("tcp", GOSSIP_PORT), *(("udp", port) for port in udp_ports or (config.wireguard_port,))]
     firewalls, read_errors = active_firewalls(
         own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
     )

@@ -16,6 +16,7 @@ from smeg.cli import names, sharing, views
 from smeg.cli.admins import admin, root
 from smeg.cli.asking import Settings
 from smeg.cli.backups import backup, restore
+from smeg.cli.clock_check import report_clock
 from smeg.cli.configuring import config
 from smeg.cli.doctor import doctor
 from smeg.cli.evicting import evict
@@ -25,7 +26,6 @@ from smeg.cli.granting import grant, revoke
 from smeg.cli.graphs import get_graph
 from smeg.cli.history import history
 from smeg.cli.inviting import JOIN_TIMEOUT, invite, join_arguments, read_invitation
-from smeg.cli.own_clock import report_clock
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument, one_of
 from smeg.cli.parting import warn_of_losses, yes_option
 from smeg.cli.program import UNHEALTHY, Program, report, shared_options, with_settings

@@ -188,11 +188,8 @@ class MeshArgument(click.Argument):
         names = [str(each.name) for each in ctx.command.params if isinstance(each, click.Argument)]
         values = [opts.get(name) for name in names]
         # During completion, the last arguments are still missing. Then the first word is MESH.
-        if (
-            not ctx.resilient_parsing
-            and not isinstance(values[-1], str)
-            and all(isinstance(t, str) for t in values[:-1])
-        ):
+        one_is_missing = not isinstance(values[-1], str) and all(isinstance(each, str) for each in values[:-1])
+        if one_is_missing and not ctx.resilient_parsing:
             # click passes the same dictionary to all parameters.
             cast("dict[str, Any]", opts).update(zip(names, [values[-1], *values[:-1]], strict=True))
         return super().handle_parse_result(ctx, opts, args)

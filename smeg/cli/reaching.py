@@ -116,7 +116,7 @@ def converge(settings: Settings, mesh: str, wait: bool) -> int:
 
     This node compares its copy of the mesh with those of the members it exchanges heartbeats with: eight for a peer,
     two for a client. In a larger mesh, changes spread to the rest at the same time, but those are not checked. The exit
-    status is 3 if a member is out of date or none can be heard.
+    status is 3 if a member is out of date or none answers.
     """
     timeout, check = settings.timeout_or(60.0), ConvergenceCheck()
     for _ in poll_for(timeout, CONVERGE_INTERVAL):
@@ -124,7 +124,7 @@ def converge(settings: Settings, mesh: str, wait: bool) -> int:
         if check.is_stable(answer) or not wait:
             break
     else:
-        names = names_of(rows_of(answer, "lacking")) or "no member can be heard"
+        names = names_of(rows_of(answer, "lacking")) or "no member answers"
         hint = f"see `smeg-cli members {mesh}`, or wait longer with --timeout"
         raise LocalError("not-converged", f"some members are still out of date after {timeout:g} s: {names}", hint)
     settings.show(answer, _show_convergence)
@@ -135,8 +135,8 @@ def _show_convergence(answer: Mapping[str, Any]) -> None:
     heard, alive, agreeing = answer.get("heard"), answer.get("alive"), answer.get("agreeing")
     rest = "" if answer.get("whole") is True else f"; {alive} members are alive, and the rest were not checked"
     if answer.get("converged") is True:
-        report("done", f"all {heard} members that this node hears are up to date{rest}")
+        report("done", f"all {heard} members that were checked are up to date{rest}")
         return
-    report("lacking", f"{agreeing} of {heard} members that this node hears are up to date{rest}")
+    report("lacking", f"{agreeing} of {heard} members that were checked are up to date{rest}")
     for row in rows_of(answer, "lacking"):
         report("lacking", str(row.get("name")))

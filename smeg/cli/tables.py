@@ -15,7 +15,7 @@ from typing import Any, TextIO
 
 import click
 
-from smeg.cli.typed_commands import with_sudo_in_text
+from smeg.cli.sudo import with_sudo_in_text
 from smeg.decoding import legible
 from smeg.dns_labels import readable
 

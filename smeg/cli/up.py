@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from smeg.cli.asking import Settings
+from smeg.cli.clock_check import report_clock
 from smeg.cli.configuring import configured
 from smeg.cli.doctor import active_firewall, closed_ports
 from smeg.cli.inviting import (
@@ -24,7 +25,6 @@ from smeg.cli.inviting import (
     private_address_note,
     read_invitation,
 )
-from smeg.cli.own_clock import report_clock
 from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.polling import poll_for
@@ -32,8 +32,8 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.reaching import MAX_PINGED, ping_all
 from smeg.cli.service import check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.settling import update_config
+from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import ID_SHOWN, clean, rows_of
-from smeg.cli.typed_commands import with_sudo
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.errors import LocalError, SmegError
 from smeg.public_addresses import is_public
@@ -76,9 +76,8 @@ def up(settings: Settings, invitation: str | None, mesh: str | None, name: str |
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
     invited = None if invitation is None else read_invitation(invitation)
-    service = _start_daemon(
-        settings, {key: value for key, value in (("name", name), ("role", role)) if value is not None}
-    )
+    values = {key: value for key, value in (("name", name), ("role", role)) if value is not None}
+    service = _start_daemon(settings, values)
     request, known = (None, None) if invited is None else _redeem(settings, invited)
     left = _leave_empty(settings, request["token"]) if request is not None else []
     found = _join(settings, request) if request is not None else _find_or_create_mesh(settings, mesh or known)
@@ -324,9 +323,7 @@ def _show_result(result: Mapping[str, Any]) -> None:
     if user := result["viewer"]:
         report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
     if result.get("did") == "made":
-        click.echo(
-            "If this machine should join an existing mesh instead, run the command that `up` prints on a member."
-        )
+        click.echo("To join an existing mesh instead, run the command that `up` prints on a member.")
     if result["note"]:
         report("hint", result["note"])
     elif not result["next"]:

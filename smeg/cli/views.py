@@ -48,18 +48,15 @@ def members(result: Row) -> None:
     rows = sorted(rows_of(result, "members"), key=lambda row: cell_text(row, "name"))
     if rows:
         has_aliases = any(row.get("alias") for row in rows)
-        show_rows(
-            rows,
-            {title: cell for title, cell in _MEMBER_COLUMNS.items() if has_aliases or title != "ALIAS"},
-            _OPTIONAL_COLUMNS,
-        )
+        columns = {title: cell for title, cell in _MEMBER_COLUMNS.items() if has_aliases or title != "ALIAS"}
+        show_rows(rows, columns, _OPTIONAL)
     else:
         click.echo("no members", err=True)
     if remarks := [clean(remark) for remark in _remarks(rows)]:
         click.echo("\n" + "\n".join(remarks))
     if statics := rows_of(result, "statics"):
         click.echo()
-        show_rows(statics, _DEVICE_COLUMNS, _OPTIONAL_COLUMNS)
+        show_rows(statics, _DEVICE_COLUMNS, _OPTIONAL)
 
 
 def _remarks(rows: Sequence[Row]) -> Iterator[str]:
@@ -323,16 +320,5 @@ _DEVICE_COLUMNS: Mapping[str, Cell] = {
     "RECEIVED": _size("received"),
     "SENT": _size("sent"),
 }
-_OPTIONAL_COLUMNS = (
-    "PRESHARED KEY",
-    "ADMITTED BY",
-    "SENT",
-    "RECEIVED",
-    "NODE",
-    "ENDPOINTS",
-    "HANDSHAKE",
-    "ROLE",
-    "ALIAS",
-    "",
-)
+_OPTIONAL = ("PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "HANDSHAKE", "ROLE", "ALIAS", "")
 """The columns that a narrow terminal can do without, the least important first."""

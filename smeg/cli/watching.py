@@ -78,8 +78,6 @@ def _show(settings: Settings, event: Mapping[str, Any]) -> None:
             timestamp = event.get("time")
             at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
             kind = str(event.get("kind", "-"))
-            words = [str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name)]
-            click.echo(
-                f"{at}  {coloured(clean(kind.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean('  '.join(words))}"
-            )
+            text = "  ".join(str(event[name]) for name in ("mesh", "name", "text") if event.get(name))
+            click.echo(f"{at}  {coloured(clean(kind.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean(text)}")
     sys.stdout.flush()

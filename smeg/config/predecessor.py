@@ -85,7 +85,7 @@ def translate(text: str) -> Translation:
     settings: dict[str, str] = {}
     rows = []
     for line, name, node in _entries(_root(text)):
-        row = _translate_key(line, name, node)
+        row = TranslatedKey(line, name, _shown(node), *_translate_key(name, node))
         target = row.now.partition(":")[0]
         if target and target in settings:
             row = TranslatedKey(line, name, row.value, "", f"{target} is already set")
@@ -97,33 +97,25 @@ def translate(text: str) -> Translation:
     return Translation(tuple(rows), "".join(f"{line}\n" for line in lines))
 
 
-def _translate_key(line: int, name: str, node: Node) -> TranslatedKey:
-    value = _shown(node)
+def _translate_key(name: str, node: Node) -> tuple[str, str]:
+    """`now` and `why` of a `TranslatedKey`."""
+    if name == "stubWg" and _is(node, "true"):
+        return "backend: dry-run", ""
     if name == "stubWg":
-        now = "backend: dry-run" if _is(node, "true") else ""
-        return TranslatedKey(
-            line, name, value, now, "" if now else "interfaces are made unless `backend: dry-run` is set"
-        )
+        return "", "interfaces are made unless `backend: dry-run` is set"
     if name == "ipDiscovery" and _is(node, *_EXTERNAL_DISCOVERY):
-        return TranslatedKey(
-            line,
-            name,
-            value,
-            "ipDiscovery: peers",
-            "a node learns its address from other peers, not an outside service",
-        )
+        return "ipDiscovery: peers", "a node learns its address from other peers, not an outside service"
     target = RENAMED.get(name, name)
     key = _KEYS.get(target)
     if key is None:
-        why = NO_LONGER_USED.get(name, "unknown, also to the predecessor")
-        return TranslatedKey(line, name, value, "", why)
+        return "", NO_LONGER_USED.get(name, "unknown, also to the predecessor")
     try:
-        now = value_text(_checked(key, node))
+        setting = f"{target}: {value_text(_checked(key, node))}"
     except ValueError as error:
-        return TranslatedKey(line, name, value, "", f"{target} {error}; expected {key.type.expected}")
-    if target == "advertiseDefaults" and now == "true":
-        return TranslatedKey(line, name, value, f"{target}: {now}", EXIT_WARNING)
-    return TranslatedKey(line, name, value, f"{target}: {now}", "" if target == name else f"now called {target}")
+        return "", f"{target} {error}; expected {key.type.expected}"
+    if setting == "advertiseDefaults: true":
+        return setting, EXIT_WARNING
+    return setting, "" if target == name else f"now called {target}"
 
 
 def _checked(key: Key, node: Node) -> Any:
@@ -161,17 +153,12 @@ def _root(text: str) -> MappingNode | None:
     return node if isinstance(node, MappingNode) else None
 
 
-def _entries(root: MappingNode | None) -> Iterator[tuple[int, str, Node]]:
+def _entries(mapping: MappingNode | None, nested: bool = False) -> Iterator[tuple[int, str, Node]]:
     """The line, name and value of every key, including those within `baseConfiguration`."""
-    for name_node, node in root.value if root is not None else ():
+    for name_node, node in mapping.value if mapping is not None else ():
         name = plain(name_node.value) if isinstance(name_node, ScalarNode) else "?"
-        if name == BASE and isinstance(node, MappingNode):
+        if name == BASE and isinstance(node, MappingNode) and not nested:
             yield line_of(name_node), BASE, ScalarNode("tag:yaml.org,2002:str", "")
-            yield from _entries_of_base(node)
+            yield from _entries(node, nested=True)
         else:
             yield line_of(name_node), name, node
-
-
-def _entries_of_base(base: MappingNode) -> Iterator[tuple[int, str, Node]]:
-    for name_node, node in base.value:
-        yield line_of(name_node), plain(name_node.value) if isinstance(name_node, ScalarNode) else "?", node

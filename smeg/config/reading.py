@@ -87,8 +87,8 @@ class ParsedFile(YamlReader):
             if isinstance(item, MappingNode):
                 self._read_mapping(item, f"{path}.", _OF_ONE_MESH, self.meshes.setdefault(name, {}))
             elif not is_empty(item):
-                words = ", ".join(key.name for key in FOR_ONE_MESH)
-                self._no_mapping(item, path, f"a mapping of some of {words}")
+                names = ", ".join(key.name for key in FOR_ONE_MESH)
+                self._no_mapping(item, path, f"a mapping of some of {names}")
 
     def _read_key(self, key: Key, path: str, node: Node, values: dict[str, Any]) -> None:
         if not key.max_values:

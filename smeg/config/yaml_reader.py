@@ -25,15 +25,17 @@ class YamlReader:
         self._text = text
         self._last = last_line(text)
 
-    def wrong(self, line: int, place: str, what: str, expected: str) -> None:
+    def wrong(self, line: int, path: str, mistake: str, expected: str) -> None:
         """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
-        self.mistakes.append((min(line, self._last), f"{place}: {what}; {instead}"))
+        self.mistakes.append((min(line, self._last), f"{path}: {mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
         """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the
         text is not YAML."""
-        node = compose(self._text, max_length, lambda line, what, hint: self.wrong(line, "file", what, hint or syntax))
+        node = compose(
+            self._text, max_length, lambda line, mistake, hint: self.wrong(line, "file", mistake, hint or syntax)
+        )
         match node:
             case MappingNode():
                 return node
@@ -42,20 +44,20 @@ class YamlReader:
         self._no_mapping(node, "file", f"a mapping: {ONE_A_LINE}")
         return None
 
-    def _no_mapping(self, node: Node, place: str, expected: str) -> None:
-        line, what, instead = no_mapping(self._text, node, expected)
-        self.wrong(line, place, what, instead)
+    def _no_mapping(self, node: Node, path: str, expected: str) -> None:
+        line, mistake, instead = no_mapping(self._text, node, expected)
+        self.wrong(line, path, mistake, instead)
 
-    def _entries(self, node: Node, place: str, expected: str) -> Entries:
+    def _entries(self, node: Node, path: str, expected: str) -> Entries:
         """The entries of a mapping. Keys that are not text or that are set twice are mistakes."""
         found: Entries = {}
         if not isinstance(node, MappingNode):
-            self._no_mapping(node, place, expected)
+            self._no_mapping(node, path, expected)
             return found
         for name, value in node.value:
             line = line_of(name)
             if not isinstance(name, ScalarNode):
-                self.wrong(line, place, "has a key that is not text", ONE_A_LINE)
+                self.wrong(line, path, "has a key that is not text", ONE_A_LINE)
             elif name.value in found:
                 first = found[name.value][0]
                 self.wrong(line, plain(name.value), f"is set twice; the first is on line {first}", "each key once")
@@ -63,15 +65,15 @@ class YamlReader:
                 found[name.value] = line, value
         return found
 
-    def _value(self, node: Node, place: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
+    def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
         """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
         if not isinstance(node, ScalarNode):
-            self.wrong(line_of(node), place, f"is {shape(node)}", expected)
+            self.wrong(line_of(node), path, f"is {shape(node)}", expected)
             return
         try:
             value = check(scalar(node))
         except ValueError as error:
-            self.wrong(line_of(node), place, str(error), expected)
+            self.wrong(line_of(node), path, str(error), expected)
         else:
             yield value
 

@@ -70,7 +70,7 @@ def said(found: Facts, text: str = "") -> dict[str, State]:
     return worst
 
 
-def test_what_a_daemon_has_made_works_whatever_is_seen_from_here() -> None:
+def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
     blind = replace(WELL, module=None, tun=None)
     assert said(blind)["wireguard"] is State.WRONG
     working = replace(blind, daemon=Daemon("1.0", 51800, backends=frozenset({"userspace"})))
@@ -79,7 +79,7 @@ def test_what_a_daemon_has_made_works_whatever_is_seen_from_here() -> None:
     assert said(idle)["wireguard"] is State.WRONG
 
 
-def test_of_a_host_where_all_is_well_every_check_says_so() -> None:
+def test_every_check_has_a_result_on_a_healthy_host() -> None:
     found = findings(WELL, CONFIG)
     assert {one.state for one in found} == {State.GOOD}
     assert len({one.topic for one in found}) == len(CHECKS)
@@ -147,7 +147,7 @@ def test_of_a_host_where_all_is_well_every_check_says_so() -> None:
         ({"unasked": "", "daemon": Daemon("1.0", 1, serves=("[::1]:53",)), "names": {}}, "", "dns", State.GOOD),
     ],
 )
-def test_what_is_wrong_is_found(changes: dict[str, Any], text: str, topic: str, state: State) -> None:
+def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, state: State) -> None:
     assert said(replace(WELL, **changes), text)[topic] is state
 
 
@@ -166,7 +166,7 @@ def firewall(changes: dict[str, Any]) -> list[Finding]:
     return [one for one in findings(replace(WELL, **changes), CONFIG) if one.topic == "firewall"]
 
 
-def test_the_port_where_nothing_arrives_is_named_with_the_command_that_opens_it() -> None:
+def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
     closed, good = firewall({"tests": arrivals(tcp=False, udp=True, ping=True), "firewalls": (UFW,)})
     assert closed.message == "packets from athens to TCP port 51800 of this host did not arrive; active here: ufw"
     assert closed.hint == "let it in with `ufw allow 51800/tcp`"
@@ -190,9 +190,7 @@ def test_a_closed_port_is_why_a_node_is_a_client_and_does_not_keep_it_from_worki
         (MeshTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not say"),
     ],
 )
-def test_where_nobody_has_tried_it_says_which_firewall_is_active_and_what_opens_it(
-    test: MeshTest | None, why: str
-) -> None:
+def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: MeshTest | None, why: str) -> None:
     (finding,) = firewall({"tests": (test,) if test is not None else (), "firewalls": (UFW,)})
     assert finding.message.startswith("ufw is active, and ")
     assert why in finding.message
@@ -220,7 +218,7 @@ def test_where_nobody_has_tried_it_says_which_firewall_is_active_and_what_opens_
     ),
     st.sampled_from(["", "role: client", "backend: userspace", "advertiseRoutes: true", "gossipPort: 0"]),
 )
-def test_what_is_not_good_always_comes_with_what_to_do(changes: dict[str, Any], text: str) -> None:
+def test_every_warning_and_error_has_a_hint(changes: dict[str, Any], text: str) -> None:
     for one in findings(replace(WELL, **changes), config(text)):
         assert one.message
         assert one.hint or one.state in (State.GOOD, State.UNKNOWN)

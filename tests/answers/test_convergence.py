@@ -34,7 +34,7 @@ def alias(of: Host, among: Host) -> str:
 
 @settings(max_examples=5, deadline=None)
 @given(st.integers(0, 10**6), st.integers(0, 4))
-def test_who_is_said_to_have_seen_a_change_has_it(seed: int, writer: int) -> None:
+def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer: int) -> None:
     world = formed(seed, 5)
     own = world.hosts[writer]
     before = own.dashboard.converge("demo")["digest"]
@@ -54,7 +54,7 @@ def test_who_is_said_to_have_seen_a_change_has_it(seed: int, writer: int) -> Non
     assert world.run(60.0, converged)
 
 
-def test_who_is_cut_off_is_named_until_it_is_thought_dead() -> None:
+def test_an_unreachable_member_is_lacking_until_it_is_pruned() -> None:
     world = formed(7, 3)
     own, other, cut = world.hosts
     cut.stall(60.0)
@@ -66,7 +66,7 @@ def test_who_is_cut_off_is_named_until_it_is_thought_dead() -> None:
     assert own.dashboard.converge("demo")["alive"] == 1
 
 
-def test_alone_everybody_has_seen_everything() -> None:
+def test_a_mesh_of_one_member_has_converged() -> None:
     world = World(1, 1)
     world.start()
     world.form()
@@ -74,7 +74,7 @@ def test_alone_everybody_has_seen_everything() -> None:
     assert (answer["converged"], answer["alive"], answer["heard"]) == (True, 0, 0)
 
 
-def test_in_a_larger_mesh_it_is_said_that_not_all_are_heard() -> None:
+def test_a_large_mesh_is_reported_as_only_partly_checked() -> None:
     answer = formed(3, 14).hosts[0].dashboard.converge("demo")
     assert answer["heard"] < answer["alive"] == 13
     assert not answer["whole"]
@@ -91,7 +91,7 @@ def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
         yield daemon
 
 
-def test_converge_tells_by_its_exit_status_and_names_who_lacks_it(daemon: CannedDaemon) -> None:
+def test_converge_has_an_exit_status_and_names_outdated_members(daemon: CannedDaemon) -> None:
     daemon.answers["converge"] = YES
     assert typed(daemon, "converge", "paris").exit_code == 0
     daemon.answers["converge"] = NO
@@ -101,7 +101,7 @@ def test_converge_tells_by_its_exit_status_and_names_who_lacks_it(daemon: Canned
     assert orjson.loads(typed(daemon, "converge", "paris", "--json").stdout) == NO
 
 
-def test_converge_waits_until_it_is_so_for_a_while_or_the_time_is_over(daemon: CannedDaemon) -> None:
+def test_converge_waits_for_stable_agreement_or_the_timeout(daemon: CannedDaemon) -> None:
     other = {**YES, "digest": "bb"}
     answers: Iterator[dict[str, Any]] = iter([NO, YES, other, *[other] * 3])
     daemon.answers["converge"] = lambda _: next(answers)
@@ -113,7 +113,7 @@ def test_converge_waits_until_it_is_so_for_a_while_or_the_time_is_over(daemon: C
     assert "lyon" in result.stderr
 
 
-def test_ping_asks_for_the_way_and_pings_the_address(
+def test_ping_asks_for_the_path_and_pings_the_address(
     daemon: CannedDaemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step = {"mesh": "paris", "from": "here", "to": "lyon", "rule": "it has the address ::1"}
@@ -133,7 +133,7 @@ def test_ping_asks_for_the_way_and_pings_the_address(
     assert typed(daemon, "ping", "lyon").exit_code == 1
 
 
-def test_who_is_not_reached_is_not_pinged(daemon: CannedDaemon) -> None:
+def test_a_destination_without_a_path_is_not_pinged(daemon: CannedDaemon) -> None:
     daemon.answers["why"] = {"destination": "::1", "reached": False, "steps": [], "problem": "it is thought dead"}
     result = typed(daemon, "ping", "lyon", "--json")
     assert result.exit_code == 1
@@ -143,5 +143,5 @@ def test_who_is_not_reached_is_not_pinged(daemon: CannedDaemon) -> None:
 
 @settings(deadline=None)
 @given(st.text())
-def test_whatever_ping_says_is_read_or_left(said: str) -> None:
+def test_any_output_of_ping_can_be_parsed(said: str) -> None:
     assert parse_ping_summary(said)["sent"] >= 0

@@ -39,14 +39,14 @@ def asked(world: World, states: object) -> set[str]:
         (None, {"host1", "host2", "host3", "host4"}),
     ],
 )
-def test_members_are_those_in_one_of_the_states_asked_for(world: World, states: object, names: set[str]) -> None:
+def test_members_are_filtered_by_state(world: World, states: object, names: set[str]) -> None:
     assert asked(world, states) == names
 
 
 @pytest.mark.parametrize(
     "states", [["dead"], ["alive", "Alive"], [], "alive", 1, {}, [1], [None], [["alive"]], ["x" * 999]]
 )
-def test_what_is_no_list_of_states_is_refused_and_the_states_are_named(world: World, states: object) -> None:
+def test_an_invalid_list_of_states_is_refused_with_the_valid_ones(world: World, states: object) -> None:
     with pytest.raises(LocalError) as caught:
         asked(world, states)
     assert caught.value.problem.code == "bad-argument"

@@ -59,7 +59,7 @@ def test_a_member_of_two_meshes_stands_once_between_them() -> None:
     assert graph.nodes["node one"].marks == ("self", "leader", "bridge")
 
 
-def test_a_client_hangs_on_its_carrier_and_the_dead_say_so() -> None:
+def test_a_client_is_drawn_at_its_relay_and_dead_members_are_marked() -> None:
     graph = drawn([])
     assert links(graph, Link.RELAYED) == {("node phone", "node one")}
     assert graph.nodes["node dead"].state == "pruned"
@@ -67,7 +67,7 @@ def test_a_client_hangs_on_its_carrier_and_the_dead_say_so() -> None:
     assert "pruned" in mermaid(graph)
 
 
-def test_a_way_leads_from_bridge_to_bridge_to_meshes_beyond() -> None:
+def test_a_route_is_drawn_from_bridge_to_bridge_to_distant_meshes() -> None:
     graph = drawn([way("fd02::/64", ["paris", "nice", "rome"], ["the-bridge", "far"])])
     chain = [("node bridge", "distant nice"), ("distant nice", "bridge far of distant nice"),
              ("bridge far of distant nice", "distant rome")]  # fmt: skip
@@ -76,7 +76,7 @@ def test_a_way_leads_from_bridge_to_bridge_to_meshes_beyond() -> None:
     assert graph.nodes["node bridge"].marks == ("bridge",)
 
 
-def test_exits_and_what_is_behind_a_member_are_drawn_and_ways_not_taken_are_not() -> None:
+def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> None:
     routes = [way("::/0", ["paris"], ["the-bridge"]), way("2001:db8::/48", ["paris"], ["the-bridge"], "standby")]
     graph = drawn([*routes, way("fd09::/64", ["paris", "far"], ["the-bridge"], "longer")])
     assert graph.nodes["node bridge"].marks == ("exit",)
@@ -101,7 +101,7 @@ def labels(text: str) -> list[str]:
 
 @settings(deadline=None)
 @given(st.lists(st.text(max_size=20), min_size=1, max_size=5))
-def test_whatever_members_are_called_a_line_of_dot_is_one_node_or_one_edge(names: list[str]) -> None:
+def test_no_name_can_add_a_node_or_an_edge_to_dot(names: list[str]) -> None:
     rows = [member(str(number), name=name) for number, name in enumerate(names)]
     text = dot(graph_of(MESHES[:1], {"aaaa": rows}, []))
     assert len(labels(text)) == len(names) + 1
@@ -170,7 +170,7 @@ def test_pictures_are_drawn_by_graphviz(daemon: CannedDaemon, tmp_path: Path, ki
     assert file.read_bytes().startswith(beginning)
 
 
-def test_without_graphviz_it_is_said_what_to_install(
+def test_without_graphviz_the_hint_says_how_to_install_it(
     daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))

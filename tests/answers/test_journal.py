@@ -45,7 +45,7 @@ def told() -> list[tuple[str, str]]:
     return [(row["kind"], row["name"]) for row in last.dashboard.events("demo", "", None, MAX_EVENTS)["events"]]
 
 
-def test_what_befell_each_member_is_told_in_its_order(told: list[tuple[str, str]]) -> None:
+def test_the_events_of_each_member_are_in_order(told: list[tuple[str, str]]) -> None:
     hosts = ("host1", "host2", "host3")
     fates = {name: [kind for kind, of in told if of == name and kind not in ("leader", "path")] for name in hosts}
     assert fates["host2"][-2:] == ["daemon-down", "back"]
@@ -54,7 +54,7 @@ def test_what_befell_each_member_is_told_in_its_order(told: list[tuple[str, str]
     assert ("mesh-works", "") in told
 
 
-def test_nobody_is_told_of_more_often_than_it_happened(told: list[tuple[str, str]]) -> None:
+def test_no_event_is_reported_twice(told: list[tuple[str, str]]) -> None:
     assert told.count(("evicted", "host3")) == 1
     assert told.count(("left", "host1")) == 1
     assert told.count(("daemon-down", "host2")) == 1
@@ -66,7 +66,7 @@ def alarm(number: int) -> m.Alarm:
 
 @settings(deadline=None)
 @given(st.lists(st.integers(0, 300), max_size=8), st.integers(0, 20))
-def test_a_reader_who_names_what_it_saw_last_gets_each_event_once(amounts: list[int], last: int) -> None:
+def test_a_reader_that_passes_its_cursor_gets_each_event_once(amounts: list[int], last: int) -> None:
     journal, number, asked = Journal("run"), 0, None
     seen: list[str] = []
     for amount in amounts:
@@ -84,7 +84,7 @@ def test_a_reader_who_names_what_it_saw_last_gets_each_event_once(amounts: list[
         assert seen == [f"problem {number}" for number in range(begun + 1, number + 1)]
 
 
-def test_what_is_no_longer_kept_is_counted_and_another_run_is_told_from_its_start() -> None:
+def test_dropped_events_are_counted_and_a_new_run_is_read_from_its_start() -> None:
     journal = Journal("run")
     for number in range(MAX_EVENTS + 10):
         journal.update(alarm(number), None, 0)
@@ -96,14 +96,14 @@ def test_what_is_no_longer_kept_is_counted_and_another_run_is_told_from_its_star
     assert [row["number"] for row in other.since("run", 5, 0, "")["events"]] == [1]
 
 
-def test_a_problem_of_an_actor_is_told_when_it_begins_and_when_it_is_solved() -> None:
+def test_a_problem_of_an_actor_has_an_event_when_it_begins_and_when_it_is_solved() -> None:
     journal, down = Journal("run"), m.ActorState("device", "failed", 1, "gone")
     for actors in ((down,), (down,), (m.ActorState("device", "running", 1, "gone"),)):
         journal.update(m.Supervised(1, actors), None, 0)
     assert [row["kind"] for row in journal.since("", None, 9, "")["events"]] == ["problem", "solved"]
 
 
-def test_a_problem_in_other_words_is_told_again_but_not_solved() -> None:
+def test_a_problem_with_a_new_message_is_reported_again_but_not_solved() -> None:
     journal = Journal("run")
     for number, words in enumerate((["2 packets lost"], ["3 packets lost"], ["3 packets lost"], [])):
         problems = tuple(Problem("lossy", text, "") for text in words)
@@ -115,7 +115,7 @@ def test_a_problem_in_other_words_is_told_again_but_not_solved() -> None:
 
 
 @pytest.mark.parametrize(("joining", "counted"), [(MAX_PER_CHANGE, []), (MAX_PER_CHANGE + 9, ["9 more members"])])
-def test_of_many_who_join_at_once_some_are_named_and_the_rest_is_counted(joining: int, counted: list[str]) -> None:
+def test_if_many_members_join_at_once_some_are_named_and_the_rest_are_counted(joining: int, counted: list[str]) -> None:
     mesh, journal = MadeMesh("home"), Journal("run")
     nodes = [mesh.founder(f"node{number}", number + 1) for number in range(joining + 1)]
     view = MeshView(mesh.id, "home")
@@ -144,7 +144,7 @@ def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
         yield daemon
 
 
-def test_watch_asks_for_what_came_since_and_shows_a_line_each(daemon: CannedDaemon) -> None:
+def test_watch_polls_for_new_events_and_prints_a_line_for_each(daemon: CannedDaemon) -> None:
     def events(arguments: Mapping[str, Any]) -> dict[str, Any]:
         number = arguments.get("since") or 7
         return {"run": "a", "next": number + 1, "missed": 3, "events": [{**EVENT, "number": number}]}
@@ -160,7 +160,7 @@ def test_watch_asks_for_what_came_since_and_shows_a_line_each(daemon: CannedDaem
     assert line.split()[1:] == ["pruned", "paris", "ly\\x1bon"]
 
 
-def test_watch_waits_for_a_daemon_that_was_there_and_not_for_one_that_was_not(daemon: CannedDaemon) -> None:
+def test_watch_waits_only_for_a_daemon_that_has_answered_before(daemon: CannedDaemon) -> None:
     answers: Iterator[Any] = iter(
         [{"run": "a", "next": 1, "events": []}, Problem("daemon-stopping", "it ends", ""),
          {"run": "b", "next": 2, "events": [EVENT]}]

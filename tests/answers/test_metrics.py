@@ -63,7 +63,7 @@ def page_of(dashboard: Dashboard) -> Samples:
 
 @QUICK
 @given(st.text(), st.floats(allow_nan=False), st.text())
-def test_whatever_a_label_or_a_meaning_says_the_parser_reads_it_back(label: str, value: float, meaning: str) -> None:
+def test_the_parser_reads_back_any_label_and_help_text(label: str, value: float, meaning: str) -> None:
     page = Page([Family("some_thing", "gauge", meaning, labels=("which",))])
     page.add("some_thing", value, label)
     ((family,),) = [list(text_string_to_metric_families(page.text()))]
@@ -74,7 +74,7 @@ def test_whatever_a_label_or_a_meaning_says_the_parser_reads_it_back(label: str,
 
 @QUICK
 @given(st.lists(st.floats(0, 100)))
-def test_a_histogram_counts_what_is_not_above_each_bound(observed: list[float]) -> None:
+def test_a_histogram_counts_the_values_up_to_each_bound(observed: list[float]) -> None:
     histogram = Histogram((1, 2.5, 50))
     for each in observed:
         histogram.observe(each)
@@ -279,7 +279,7 @@ def made() -> Iterator[Bench]:
         ("x" * (MAX_REQUEST + 1), 400),
     ],
 )
-def test_who_asks_for_the_page_in_the_name_of_this_host_gets_it(bench: Bench, request_: str, status: int) -> None:
+def test_only_valid_requests_to_a_loopback_name_get_the_page(bench: Bench, request_: str, status: int) -> None:
     answer = bench.receive(bench.client(request_))
     assert answer.startswith(f"HTTP/1.1 {status} ".encode())
     content = answer.partition(b"\r\n\r\n")[2]
@@ -298,7 +298,7 @@ def test_silent_connections_end_and_do_not_keep_others_out(bench: Bench) -> None
         each.close()
 
 
-def test_a_port_in_use_is_said_with_the_key_to_change() -> None:
+def test_a_port_in_use_is_reported_with_the_key_to_change() -> None:
     with made() as first, pytest.raises(LocalError) as caught:
         MetricsServer(ip_address("127.0.0.1"), first.server.port)
     assert caught.value.problem.code == "metrics-unusable"

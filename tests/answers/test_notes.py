@@ -15,7 +15,7 @@ from smeg.model.members import Members
 from tests.builders import Desk, MadeMesh, grant, older, secret
 
 
-def test_who_uses_an_exit_or_is_one_is_told_that_it_carries_only_ipv6() -> None:
+def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     view = MeshView("a" * 32, "home")
     nothing = m.KeysOnlyHere(0, frozenset())
     assert notes([view], nothing, False) == []
@@ -37,7 +37,7 @@ def test_admin_keys_that_exist_only_here_are_one_note() -> None:
     assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
 
 
-def test_where_there_are_other_admins_only_the_root_key_can_be_lost_for_good() -> None:
+def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
     view = MeshView("a" * 32, "home", admin_count=2)
     mesh = frozenset({view.id})
     assert notes([view], m.KeysOnlyHere(1, mesh), False) == []
@@ -45,7 +45,7 @@ def test_where_there_are_other_admins_only_the_root_key_can_be_lost_for_good() -
     assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
 
 
-def test_who_is_called_like_another_living_member_is_told() -> None:
+def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     mesh = MadeMesh("home")
     one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
     desk = Desk(mesh.id)
@@ -57,7 +57,7 @@ def test_who_is_called_like_another_living_member_is_told() -> None:
     assert shared_name(view, one.key) == [], "a machine that was installed again may have its old name"
 
 
-def test_whose_packets_relays_can_read_is_noted() -> None:
+def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
     mesh = MadeMesh("readable")
     founder = mesh.founder("peer")
     phone = mesh.joined("phone", mesh.invite("phone"), founder, given=grant(Role.CLIENT))

@@ -119,7 +119,7 @@ def test_members_why_status_and_metrics_agree(dead: Nodes, silent: Nodes, moved:
     assert counted == {kind: living.count(kind) for kind in ("direct", "relay", "tcp", "none")}
 
 
-def test_why_tells_which_endpoints_were_tried_and_what_happened() -> None:
+def test_why_lists_the_endpoints_that_were_tried_with_their_results() -> None:
     fed, other = FedDashboard(), OTHERS[0]
     assert [(row["endpoint"], row["result"]) for row in fed.why(other.label)["endpoints"]] == [
         (str(ENDPOINT), "answered")
@@ -145,7 +145,7 @@ def test_why_tells_which_endpoints_were_tried_and_what_happened() -> None:
     ]
 
 
-def test_two_hosts_between_which_nothing_gets_through_are_told_so() -> None:
+def test_a_member_that_neither_wireguard_nor_gossip_reaches_is_a_problem() -> None:
     fed, other = FedDashboard(), OTHERS[0]
     fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT,))})
     assert "is its UDP port 51820 open?" in fed.why(other.label)["reason"]
@@ -155,7 +155,7 @@ def test_two_hosts_between_which_nothing_gets_through_are_told_so() -> None:
     assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s, but other members do"
 
 
-def test_the_log_tells_each_change_of_a_path_once() -> None:
+def test_each_change_of_a_path_is_logged_once() -> None:
     fed, (one, other) = FedDashboard(), OTHERS[:2]
     silence = {one.key: m.Silence(NOW, (ENDPOINT,))}
     fed.change(silent=silence)
@@ -169,7 +169,7 @@ def test_the_log_tells_each_change_of_a_path_once() -> None:
     ]
 
 
-def test_the_log_tells_of_tcp_once_packets_take_it() -> None:
+def test_tcp_is_logged_once_packets_take_it() -> None:
     fed, (one, *_) = FedDashboard(), OTHERS
     fed.feed(m.TcpTunnels(HOME.id, 3, {one.key: LOCAL.port}))
     assert fed.logged() == []
@@ -178,14 +178,14 @@ def test_the_log_tells_of_tcp_once_packets_take_it() -> None:
     assert fed.logged() == [(one.label, "tcp: no packet gets through by UDP"), (one.label, "direct")]
 
 
-def test_that_a_member_is_dead_or_back_is_not_told_as_a_change_of_its_path_too() -> None:
+def test_a_death_or_a_return_is_not_logged_as_a_change_of_path() -> None:
     fed, (one, *_) = FedDashboard(), OTHERS
     fed.change(frozenset({one.key}))
     fed.change()
     assert fed.logged() == []
 
 
-def test_how_good_a_path_is_is_shown_while_it_is_measured() -> None:
+def test_the_quality_of_a_path_is_shown_while_it_is_measured() -> None:
     fed, other = FedDashboard(), OTHERS[0]
     fed.feed(m.PathsMeasured(HOME.id, 1, {other.key: Quality(0.0123, 0.05, 1340)}))
     answer = fed.why(other.label)
@@ -194,7 +194,7 @@ def test_how_good_a_path_is_is_shown_while_it_is_measured() -> None:
     assert "round_trip_ms" not in fed.why(other.label)
 
 
-def test_a_client_is_well_while_its_relay_reaches_a_peer_that_it_does_not_reach_itself() -> None:
+def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     """For example, a client that has only IPv4 cannot reach a peer that has only IPv6. This is no problem while a relay
     reaches that peer."""
     fed = FedDashboard(OWN)
@@ -207,7 +207,7 @@ def test_a_client_is_well_while_its_relay_reaches_a_peer_that_it_does_not_reach_
     assert fed.dashboard.status(None, NOW)["problems"] == []
 
 
-def test_a_client_that_hears_no_peer_is_not_well_and_reaches_nobody() -> None:
+def test_a_client_without_a_living_peer_is_unhealthy_and_reaches_nobody() -> None:
     (neighbour, *peers) = OTHERS
     fed = FedDashboard(OWN, neighbour)
     assert fed.dashboard.status(None, NOW)["healthy"]
@@ -220,14 +220,14 @@ def test_a_client_that_hears_no_peer_is_not_well_and_reaches_nobody() -> None:
     assert answer["problem"] == answer["reason"]
 
 
-def test_a_mesh_of_clients_says_what_it_lacks() -> None:
+def test_a_mesh_of_only_clients_is_a_problem() -> None:
     fed = FedDashboard(OWN, *OTHERS)
     fed.change(frozenset(node.key for node in OTHERS))
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["code"] == "only-clients"
 
 
-def test_a_peer_that_hears_nobody_is_well_and_notes_it() -> None:
+def test_a_peer_without_living_members_is_healthy_and_has_a_note() -> None:
     fed = FedDashboard()
     fed.change(frozenset(node.key for node in OTHERS[1:]))
     (note,) = fed.dashboard.status(None, NOW)["notes"]

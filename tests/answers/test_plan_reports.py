@@ -25,11 +25,11 @@ def plan(dashboard: Dashboard, *without: str) -> dict[str, list[dict[str, object
     return dashboard.plan("demo", list(without) or None, 0)
 
 
-def test_nothing_is_to_be_done_while_everything_is_applied(world: World) -> None:
+def test_an_applied_plan_has_no_changes(world: World) -> None:
     assert plan(world.hosts[0].dashboard)["changes"] == []
 
 
-def test_without_a_node_its_tunnel_and_its_address_go(world: World) -> None:
+def test_without_a_node_its_tunnel_and_its_address_are_removed(world: World) -> None:
     changes = plan(world.hosts[0].dashboard, "host2")["changes"]
     assert [(change["operation"], change["subject"]) for change in changes] == [("remove-peer", "host2")]
     loses = changes[0]["loses"]
@@ -47,7 +47,7 @@ def test_a_hypothetical_changes_nothing(world: World) -> None:
     ("without", "code"),
     [(["nobody"], "unknown-node"), ("host2", "bad-argument"), (["host1"], "bad-argument"), ([""], "bad-argument")],
 )
-def test_whom_nobody_knows_cannot_be_left_out(world: World, without: object, code: str) -> None:
+def test_without_needs_other_members_that_exist(world: World, without: object, code: str) -> None:
     with pytest.raises(LocalError) as caught:
         world.hosts[0].dashboard.plan("demo", without, 0)
     assert caught.value.problem.code == code

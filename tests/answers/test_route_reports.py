@@ -85,7 +85,7 @@ def test_why_of_oneself_has_no_steps() -> None:
 
 
 @pytest.mark.parametrize("text", ["2001:db8:9::1", "fd00::1"])
-def test_what_nobody_offers_is_not_reached_and_it_says_why(text: str) -> None:
+def test_a_prefix_that_nobody_advertises_is_not_reached(text: str) -> None:
     answer = reports(chain(), "one").why(text)
     assert not answer["reached"]
     assert "advertises" in answer["problem"]
@@ -99,7 +99,7 @@ def test_an_address_that_nobody_has_is_not_reached() -> None:
     assert f"nobody in a has the address {nobody}" in answer["problem"]
 
 
-def test_who_is_dead_is_not_reached() -> None:
+def test_a_dead_member_is_not_reached() -> None:
     world = chain()
     world.daemons["ab"].alive = False
     world.settle()
@@ -109,7 +109,7 @@ def test_who_is_dead_is_not_reached() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "nobody", "2001:db8::g", "192.0.2.300"])
-def test_what_is_neither_address_nor_member_is_refused(text: str) -> None:
+def test_an_unknown_destination_is_refused(text: str) -> None:
     with pytest.raises(LocalError):
         reports(chain(), "one").why(text)
 
@@ -137,7 +137,7 @@ def test_a_prefix_behind_a_node_ends_at_that_node() -> None:
     assert walk(reports(world, "one").why(to)) == [("a", "here", "ab"), ("b", "ab", "gateway"), ("", "gateway", to)]
 
 
-def test_who_does_not_take_default_routes_is_told_how() -> None:
+def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
     world = Meshes("a")
     world.add("exit", "a", RoutePolicy(behind=frozenset({DEFAULT})))
     world.add("shy", "a")
@@ -149,7 +149,7 @@ def test_who_does_not_take_default_routes_is_told_how() -> None:
     assert walk(reports(world, "keen", keen).why(away)) == [("a", "here", "exit"), ("", "exit", away)]
 
 
-def test_routes_shows_each_way_and_which_is_taken() -> None:
+def test_routes_lists_each_path_and_marks_the_chosen_ones() -> None:
     world = chain()
     world.add("ab2", "ab", BRIDGE)
     world.add("abc", "ac", BRIDGE)
@@ -170,7 +170,7 @@ def test_routes_shows_each_way_and_which_is_taken() -> None:
     ]
 
 
-def test_a_forecast_without_a_bridge_shows_who_takes_over() -> None:
+def test_a_forecast_without_a_bridge_shows_its_replacement() -> None:
     world = chain()
     second = world.add("ab2", "ab", BRIDGE)
     world.settle()
@@ -180,7 +180,7 @@ def test_a_forecast_without_a_bridge_shows_who_takes_over() -> None:
     assert {route.via for route in routes} == {second.key}
 
 
-def test_of_a_default_route_in_shards_every_exit_that_has_some_is_chosen() -> None:
+def test_every_exit_with_a_shard_of_the_default_route_is_chosen() -> None:
     world = Meshes("a")
     exits = [world.add(f"exit{number}", "a", RoutePolicy(behind=frozenset({DEFAULT}))) for number in range(3)]
     keen = RoutePolicy(general=MeshPolicy(accept_defaults=True), shard_bits=5)

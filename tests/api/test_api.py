@@ -47,7 +47,7 @@ def second(daemons: list[Daemon], tmp_path_factory: pytest.TempPathFactory) -> I
         yield service
 
 
-def test_what_is_read_is_what_the_daemon_says(api: Service, daemons: list[Daemon]) -> None:
+def test_read_operations_return_the_daemons_answers(api: Service, daemons: list[Daemon]) -> None:
     own = daemons[0]
     assert {row["name"] for row in api.get(f"{MESH}/members")["members"]} == {"d0", "d1", "d2"}
     assert api.get("/api/v2/meshes")["meshes"][0]["id"] == own.meshes()["paris"]["id"]
@@ -97,7 +97,7 @@ def test_the_graph_comes_as_a_picture(api: Service) -> None:
         assert data.startswith(begins)
 
 
-def test_what_this_node_says_of_itself_is_changed(api: Service, daemons: list[Daemon]) -> None:
+def test_alias_description_and_services_can_be_changed(api: Service, daemons: list[Daemon]) -> None:
     assert api.ask("PUT", f"{MESH}/alias", {"alias": "web"})[1]["alias"] == "web"
     assert api.ask("PUT", f"{MESH}/description", {"description": "a shop"})[1]["description"] == "a shop"
     said = api.ask("PUT", f"{MESH}/services/http", {"port": 80, "text": ["path=/"]})[1]
@@ -110,7 +110,7 @@ def test_what_this_node_says_of_itself_is_changed(api: Service, daemons: list[Da
     assert (status, answer["error"]["code"]) == (404, "unknown-service")
 
 
-def test_a_body_may_have_any_unicode_encoding_and_what_is_no_json_is_explained(api: Service) -> None:
+def test_a_body_may_have_any_unicode_encoding_and_invalid_json_is_explained(api: Service) -> None:
     headers = {"Authorization": f"Bearer {api.token}", "Content-Type": "application/json"}
 
     def put(body: bytes) -> tuple[int, Any]:
@@ -143,14 +143,14 @@ def test_a_mesh_is_made_joined_and_left(api: Service, second: Service, daemons: 
     assert (status, answer["error"]["code"]) == (404, "unknown-mesh")
 
 
-def test_who_would_take_the_last_admin_from_a_mesh_can_know_it(api: Service) -> None:
+def test_losses_warn_of_the_last_admin(api: Service) -> None:
     losses = api.get(f"{MESH}/losses")["losses"]
     assert [loss["code"] for loss in losses] == ["last-admin", "root-key-here"]
     assert all(loss["message"] and loss["hint"] for loss in losses)
     assert api.get(f"{MESH}/losses?node=d1") == {"losses": []}
 
 
-def test_a_phone_is_let_in_by_a_picture_and_let_in_no_more(api: Service, daemons: list[Daemon]) -> None:
+def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list[Daemon]) -> None:
     status, made = api.ask("POST", f"{MESH}/devices?qr=true", {"name": "phone", "expires": 3600})
     assert (status, made["qr"][:4]) == (201, "<svg")
     assert f"Address = {made['address']}" in made["configuration"]
@@ -195,7 +195,7 @@ def test_the_rest_of_the_command_line_is_there_too(api: Service) -> None:
     assert api.ask("POST", "/api/v2/pings", {"node": "::1"})[1]["error"]["code"] == "not-reached"
 
 
-def test_events_are_told_as_they_happen_and_none_is_missed(api: Service) -> None:
+def test_events_are_streamed_and_none_is_missed(api: Service) -> None:
     with_token = {"Authorization": f"Bearer {api.token}"}
     before = api.get("/api/v2/events?last=0")
     connection = api.connect()
@@ -228,7 +228,7 @@ def _next(stream: http.client.HTTPResponse) -> dict[str, str]:
     return fields
 
 
-def test_there_are_only_so_many_streams(api: Service) -> None:
+def test_the_number_of_streams_is_limited(api: Service) -> None:
     opened = []
     for _ in range(40):
         connection = api.connect()
@@ -302,7 +302,7 @@ def test_no_token_is_ever_repeated_or_logged(api: Service, daemons: list[Daemon]
     assert api.token not in api.log.read_text()
 
 
-def test_a_daemon_that_does_not_run_is_said_and_waited_for(tmp_path: Path) -> None:
+def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) -> None:
     with end_at_last() as make, api_service(tmp_path / "api", tmp_path / "d" / "run" / "control.sock") as api:
         status, answer = api.ask("GET", "/api/v2/status")
         assert (status, answer["error"]["code"]) == (503, "daemon-not-running")

@@ -79,7 +79,7 @@ def test_another_origin_is_refused_even_with_the_token(origin: str) -> None:
 
 
 @pytest.mark.parametrize("site", ["cross-site", "same-site", "anything"])
-def test_what_a_browser_sends_for_another_site_is_refused(site: str) -> None:
+def test_a_browsers_request_from_another_site_is_refused(site: str) -> None:
     assert verdict([*GOOD, ("sec-fetch-site", site)]) == "foreign-origin"
     assert verdict([*without("authorization"), ("sec-fetch-site", site)], "/") == "passes"
 
@@ -191,7 +191,7 @@ def test_there_is_no_preflight_that_could_succeed(api: Service) -> None:
     assert not any(name.startswith("access-control") for name in headers)
 
 
-def test_who_guesses_tokens_is_slowed_down_and_who_has_it_is_not(tmp_path: Path, daemon: CannedDaemon) -> None:
+def test_wrong_tokens_are_rate_limited_without_slowing_the_right_one(tmp_path: Path, daemon: CannedDaemon) -> None:
     with api_service(tmp_path, daemon.path) as api:
         statuses = [
             api.send("GET", PATH, headers={"Authorization": "Bearer guess"})[0] for _ in range(REJECTED_BURST * 3)
@@ -201,7 +201,7 @@ def test_who_guesses_tokens_is_slowed_down_and_who_has_it_is_not(tmp_path: Path,
         assert api.get(PATH) == {"meshes": []}
 
 
-def test_what_is_no_http_and_too_long_a_head_are_refused(api: Service) -> None:
+def test_invalid_http_and_overlong_headers_are_refused(api: Service) -> None:
     for sent in (b"\x16\x03\x01\x02\x00\x01\r\n\r\n", b"GET / HTTP/1.1\r\nX: " + b"x" * 20_000 + b"\r\n\r\n"):
         with socket.create_connection(("127.0.0.1", api.port), timeout=30) as raw:
             raw.sendall(sent)
@@ -220,7 +220,7 @@ def test_a_connection_without_a_complete_request_is_closed(tmp_path: Path, daemo
             assert half.recv(1) == b""
 
 
-def test_who_holds_connections_in_silence_keeps_nobody_out(api: Service) -> None:
+def test_idle_connections_keep_nobody_out(api: Service) -> None:
     with ExitStack() as held:
         for number in range(2 * MAX_CONNECTIONS):
             silent = held.enter_context(socket.create_connection(("127.0.0.1", api.port)))

@@ -92,7 +92,7 @@ def test_without_the_token_it_asks_for_it_and_takes_only_the_right_one(browser: 
             page.close()
 
 
-def test_twenty_nodes_are_shown_with_what_becomes_of_them(browser: Browser, tmp_path: Path) -> None:
+def test_twenty_nodes_are_shown_with_their_states_and_events(browser: Browser, tmp_path: Path) -> None:
     made = twenty()
     with shown(browser, tmp_path, made) as page:
         assert page.get_by_role("tab").all_inner_texts() == ["All20", "europe14", "asia9"]
@@ -145,7 +145,7 @@ def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_pa
 
 @settings(max_examples=10, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(meshes=MESHES, ghosts=st.lists(st.integers(0, 3), max_size=4))
-def test_every_node_has_a_place_of_its_own(browser: Browser, bare: Page, meshes: list[Any], ghosts: list[int]) -> None:
+def test_every_node_has_its_own_position(browser: Browser, bare: Page, meshes: list[Any], ghosts: list[int]) -> None:
     flags = Counter(place for nodes in meshes for place, (_, bridge) in enumerate(nodes) if bridge)
     meshes = [
         [(client, bridge and flags[place] > 1) for place, (client, bridge) in enumerate(nodes)] for nodes in meshes
@@ -175,6 +175,26 @@ def test_every_node_has_a_place_of_its_own(browser: Browser, bare: Page, meshes:
         assert dist(one, other) > 4
     for one, other in combinations(found[1][: len(drawn)], 2):
         assert dist(one[:2], other[:2]) > one[2] + other[2]
+
+
+def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> None:
+    shown = bare.evaluate(
+        """async () => {
+          const { evict } = await import("/members.js");
+          const client = {
+            request: async () => ({ tunnels: ["key"] }),
+            get: async (path) => (path.includes("losses") ? { losses: [] } : Promise.reject(new Error("no daemon"))),
+          };
+          const node = { id: "n", name: "lyon", rows: new Map([["m", {}]]) };
+          const messages = [];
+          evict(client, { meshes: [{ id: "m" }] }, node, (message) => messages.push(message));
+          document.querySelector("dialog [name=name]").value = "lyon";
+          document.querySelector("dialog [type=submit]").click();
+          await new Promise((done) => setTimeout(done));
+          return messages;
+        }"""
+    )
+    assert shown == ["lyon was evicted", "no daemon"]
 
 
 def test_a_keyboard_is_enough(browser: Browser, tmp_path: Path) -> None:

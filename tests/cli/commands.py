@@ -76,8 +76,10 @@ def run(daemon: CannedDaemon, *arguments: str, stdin: str | bytes | None = None)
     return CliRunner().invoke(main, ["--socket", str(daemon.path), *arguments], input=stdin)
 
 
-def process(path: Path, *arguments: str, **how: Any) -> subprocess.Popen[bytes]:
-    command = [sys.executable, "-m", "smeg.cli.main", "--socket", str(path), *arguments]
+def process(path: Path, *arguments: str, setup: str = "", **how: Any) -> subprocess.Popen[bytes]:
+    """`setup` is Python code that runs before the command."""
+    program = ["-c", f"{setup}; from smeg.cli.main import main; main()"] if setup else ["-m", "smeg.cli.main"]
+    command = [sys.executable, *program, "--socket", str(path), *arguments]
     how = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **how}
     return subprocess.Popen(command, cwd=ROOT, **how)
 

@@ -52,7 +52,7 @@ def test_the_help_has_every_command_under_a_heading_and_its_whole_sentence() -> 
     assert "..." not in shown.partition("Get started:")[2]
 
 
-def test_the_version_is_told_without_a_daemon() -> None:
+def test_the_version_is_printed_without_a_daemon() -> None:
     result = CliRunner().invoke(main, ["--version"])
     assert (result.exit_code, result.stdout) == (0, f"smeg-cli, version {__version__}\n")
 
@@ -95,7 +95,7 @@ def test_the_version_is_told_without_a_daemon() -> None:
         (["evict", "p", "l", "--reason", "stolen"], "evict", {"mesh": "p", "node": "l", "reason": "stolen"}),
     ],
 )
-def test_what_is_typed_is_asked(
+def test_each_command_sends_its_arguments_to_the_daemon(
     daemon: CannedDaemon, typed: list[str], command: str, arguments: dict[str, object]
 ) -> None:
     daemon.answers[command] = {"healthy": True}
@@ -104,7 +104,7 @@ def test_what_is_typed_is_asked(
 
 
 @pytest.mark.parametrize("option", ["--name", "--mesh"])
-def test_a_name_that_cannot_be_is_refused_before_anything_is_started(daemon: CannedDaemon, option: str) -> None:
+def test_an_invalid_name_is_refused_before_anything_is_started(daemon: CannedDaemon, option: str) -> None:
     result = run(daemon, "up", option, "Büro PC")
     assert (result.exit_code, daemon.asked) == (2, [])
     assert f"'{option}': it is 'Büro PC' (did you mean büro-pc?)" in result.stderr
@@ -117,7 +117,7 @@ def test_a_prefix_with_an_address_in_it_is_refused_with_the_one_that_was_meant(d
         assert f"did you mean {meant}?" in result.stderr
 
 
-def test_what_can_be_chosen_is_said_on_one_line() -> None:
+def test_the_valid_choices_are_listed_on_one_line() -> None:
     assert "Choose from: bash, zsh, fish\n" in CliRunner().invoke(main, ["completion"]).stderr
 
 
@@ -133,12 +133,13 @@ def test_a_user_who_cannot_start_the_daemon_gets_no_configuration(
 
 
 @pytest.mark.parametrize("stopped", [True, False])
-def test_a_person_can_stop_what_costs_a_mesh_its_last_admin(daemon: CannedDaemon, stopped: bool) -> None:
+def test_a_user_at_a_terminal_can_stop_the_removal_of_the_last_admin(daemon: CannedDaemon, stopped: bool) -> None:
     daemon.answers["parting"] = {"losses": [{"code": "last-admin", "message": "the only admin", "hint": "add one"}]}
     daemon.answers["leave-mesh"] = {}
+    pause = f"from smeg.cli import parting; parting.PAUSE = {LONG if stopped else 0.01}"
     terminal, end = pty.openpty()
     try:
-        with process(daemon.path, "leave-mesh", "paris", stdin=end, start_new_session=True) as leaving:
+        with process(daemon.path, "leave-mesh", "paris", setup=pause, stdin=end, start_new_session=True) as leaving:
             assert leaving.stderr is not None
             said = b""
             while b"Ctrl-C" not in said:
@@ -152,10 +153,14 @@ def test_a_person_can_stop_what_costs_a_mesh_its_last_admin(daemon: CannedDaemon
     assert b"the only admin" in said
     assert (leaving.returncode != 0) is stopped
     assert (daemon.asked[-1].name != "leave-mesh") is stopped
-    for script in (["leave-mesh", "paris"], ["evict", "paris", "lyon", "--yes"]):
-        daemon.answers["evict"] = {}
-        done = run(daemon, *script)
-        assert (done.exit_code, "the only admin" in done.stderr) == (0, True), "a script is only warned"
+
+
+@pytest.mark.parametrize("typed", ["leave-mesh paris", "evict paris lyon --yes"])
+def test_a_script_that_removes_the_last_admin_is_only_warned(daemon: CannedDaemon, typed: str) -> None:
+    daemon.answers["parting"] = {"losses": [{"code": "last-admin", "message": "the only admin", "hint": "add one"}]}
+    daemon.answers["leave-mesh"] = daemon.answers["evict"] = {}
+    done = run(daemon, *typed.split())
+    assert (done.exit_code, "the only admin" in done.stderr) == (0, True)
 
 
 @pytest.mark.parametrize(
@@ -170,7 +175,7 @@ def test_json_may_stand_before_and_after_the_command(daemon: CannedDaemon, where
     "typed",
     ["new-mesh a", "join-mesh -", "leave-mesh a", "list-meshes", "members a", "status", "status a", "evict a b"],
 )
-def test_every_command_gives_the_daemons_own_words_as_json(daemon: CannedDaemon, typed: str) -> None:
+def test_every_command_prints_the_daemons_answer_as_json(daemon: CannedDaemon, typed: str) -> None:
     answer = {"healthy": True, "own": ["words"]}
     daemon.answers[typed.split()[0]] = answer
     result = run(daemon, *typed.split(), "--json", stdin=TOKEN)
@@ -179,14 +184,14 @@ def test_every_command_gives_the_daemons_own_words_as_json(daemon: CannedDaemon,
 
 @pytest.mark.parametrize(("healthy", "expected"), [(True, 0), (False, 3), (None, 3)])
 @pytest.mark.parametrize("flags", [[], ["--json"]])
-def test_status_tells_by_its_exit_status_whether_all_is_well(
+def test_the_exit_status_of_status_shows_health(
     daemon: CannedDaemon, healthy: bool | None, expected: int, flags: list[str]
 ) -> None:
     daemon.answers["status"] = {**STATUS, "healthy": healthy}
     assert run(daemon, "status", *flags).exit_code == expected
 
 
-def test_a_problem_is_said_on_standard_error_with_its_hint(daemon: CannedDaemon) -> None:
+def test_a_problem_goes_to_standard_error_with_its_hint(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = Problem("unknown-mesh", "no mesh is called\x07 x\nat all", "see list-meshes")
     result = run(daemon, "members", "x")
     assert result.exit_code == 1
@@ -229,7 +234,7 @@ def test_help_is_there_for_every_command_without_a_daemon(command: list[str], pa
 @pytest.mark.parametrize(
     ("word", "meant"), [("start", "up"), ("phone", "export --static NAME --qr"), ("help", "--help")]
 )
-def test_the_words_of_other_programs_lead_to_what_is_meant(word: str, meant: str) -> None:
+def test_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> None:
     result = CliRunner().invoke(main, [word])
     assert (result.exit_code, result.stderr.count(f"Did you mean '{meant}'?")) == (2, 1)
     assert CliRunner().invoke(main, [*meant.split(), "--help"]).exit_code == 0
@@ -251,7 +256,7 @@ def test_every_error_says_what_to_do_next(daemon: CannedDaemon, typed: str) -> N
     assert re.search(r"^hint: \S", result.stderr, re.MULTILINE)
 
 
-def test_a_daemon_that_is_down_is_said_without_a_trace(path: Path) -> None:
+def test_a_daemon_that_is_down_is_reported_without_a_traceback(path: Path) -> None:
     with process(path, "status", "--json") as asking:
         out, err = asking.communicate(timeout=LONG)
     assert asking.returncode == 1
@@ -259,7 +264,7 @@ def test_a_daemon_that_is_down_is_said_without_a_trace(path: Path) -> None:
     assert err.decode().splitlines()[1].startswith("hint: start it with `smeg-cli up`")
 
 
-def test_the_time_to_wait_is_the_one_that_was_typed(daemon: CannedDaemon) -> None:
+def test_the_option_timeout_limits_the_wait(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = None
     result = run(daemon, "status", "--timeout", "0.05", "--json")
     assert (result.exit_code, orjson.loads(result.stdout)["error"]["code"]) == (1, "timeout")

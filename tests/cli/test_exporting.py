@@ -42,7 +42,7 @@ def sections(text: str) -> list[dict[str, str]]:
     return found
 
 
-def test_it_says_the_interface_and_each_peer() -> None:
+def test_the_file_has_the_interface_and_each_peer() -> None:
     interface, first, second = sections(wg_quick(PLAN, "SECRET="))
     assert interface == {"privatekey": "SECRET=", "address": "fd00::1/64", "listenport": "51820", "mtu": "1420"}
     assert first == {
@@ -94,7 +94,7 @@ def test_the_private_key_is_left_out_unless_it_is_asked_for(daemon: CannedDaemon
     )
 
 
-def test_a_file_is_new_and_nobody_elses(daemon: CannedDaemon, config: Path, tmp_path: Path) -> None:
+def test_the_file_is_new_and_private(daemon: CannedDaemon, config: Path, tmp_path: Path) -> None:
     file = tmp_path / "paris.conf"
     arguments = ["export", "paris", "--with-private-key", "--config", str(config), "--output", str(file)]
     result = typed(daemon, *arguments)

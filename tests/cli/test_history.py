@@ -25,7 +25,7 @@ ENTRY = {
     ("missing", "listed", "status", "said"),
     [(0, 0, 0, "no admin has listed"), (0, 1766500300, 0, "nothing is missing"), (2, 1766500300, 3, "2 entries are")],
 )
-def test_it_says_who_signed_what_and_whether_something_is_missing(
+def test_history_shows_signers_and_missing_entries(
     tmp_path: Path, missing: int, listed: int, status: int, said: str
 ) -> None:
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon:

@@ -64,7 +64,7 @@ def test_of_several_meshes_one_has_to_be_named(daemon: CannedDaemon, command: st
 
 
 @pytest.mark.parametrize("command", MORE)
-def test_what_lacks_beside_the_mesh_is_named_and_the_daemon_not_asked(daemon: CannedDaemon, command: str) -> None:
+def test_a_missing_argument_is_named_before_the_daemon_is_asked(daemon: CannedDaemon, command: str) -> None:
     result, _ = asked(daemon, command)
     assert (result.exit_code, daemon.asked) == (2, [])
     assert "Missing argument" in result.stderr

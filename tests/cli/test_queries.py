@@ -31,7 +31,7 @@ def daemon(daemon: CannedDaemon) -> CannedDaemon:
     return daemon
 
 
-def test_a_query_answers_what_it_finds_as_json(daemon: CannedDaemon) -> None:
+def test_a_query_prints_its_result_as_json(daemon: CannedDaemon) -> None:
     result = typed(daemon, "query-mesh", "paris", "[?state=='alive'].name")
     assert (result.exit_code, orjson.loads(result.stdout)) == (0, ["one"])
     assert daemon.last() == {"mesh": "paris"}
@@ -55,7 +55,7 @@ def test_a_query_may_be_shown_as_a_table_or_as_yaml(daemon: CannedDaemon) -> Non
 @pytest.mark.parametrize(
     "query", ["[", "nosuch(@)", "&name", "abs('x')", "(" * 3000, "x" * 5000, "sort_by(@, &endpoints)"]
 )
-def test_what_cannot_be_evaluated_is_refused_with_a_hint(query: str) -> None:
+def test_an_invalid_expression_is_refused_with_a_hint(query: str) -> None:
     with pytest.raises(LocalError) as raised:
         search(query, MEMBERS)
     assert raised.value.problem.code == "bad-query"
@@ -64,7 +64,7 @@ def test_what_cannot_be_evaluated_is_refused_with_a_hint(query: str) -> None:
 
 @settings(deadline=None)
 @given(st.text(alphabet="[]().,:{}?@*&|!'`\"=<>ab09- ", max_size=30))
-def test_no_expression_fails_but_by_being_refused(query: str) -> None:
+def test_no_expression_causes_an_internal_error(query: str) -> None:
     # Any other exception fails the test.
     with suppress(LocalError):
         orjson.dumps(search(query, MEMBERS))
@@ -91,12 +91,12 @@ def test_the_predecessors_field_names_are_understood() -> None:
         ("put-description -m paris -d -x", "put-description -- paris -x"),
     ],
 )
-def test_what_was_typed_for_the_predecessor_does_the_same(old: str, new: str) -> None:
+def test_command_lines_of_the_predecessor_still_work(old: str, new: str) -> None:
     assert modernised(old.split()) == new.split()
 
 
 @pytest.mark.parametrize("words", ["status get-mesh", "invite members", "query-mesh paris -- -m", "leave-mesh -m"])
-def test_what_is_no_old_name_stays_as_it_is(words: str) -> None:
+def test_current_command_lines_are_not_translated(words: str) -> None:
     assert modernised(words.split()) == words.split()
 
 
@@ -109,7 +109,7 @@ def test_what_is_no_old_name_stays_as_it_is(words: str) -> None:
         ("set-service -m x -s web -v 80", "--port"),
     ],
 )
-def test_what_has_moved_is_said(daemon: CannedDaemon, old: str, where: str) -> None:
+def test_a_removed_option_names_its_replacement(daemon: CannedDaemon, old: str, where: str) -> None:
     result = typed(daemon, *old.split())
     assert (result.exit_code, daemon.asked) == (2, [])
     assert where in result.stderr
@@ -120,7 +120,7 @@ def test_what_has_moved_is_said(daemon: CannedDaemon, old: str, where: str) -> N
 @given(
     st.lists(st.sampled_from([*ARGUMENTS, *GONE, "status", "-m", "-q", "--", "x", "--json", "-m=x", "--socket", ""]))
 )
-def test_whatever_is_typed_old_names_lose_nothing(words: list[str]) -> None:
+def test_the_translation_of_old_names_loses_no_word(words: list[str]) -> None:
     with suppress(click.UsageError):
         new = modernised(words)
         assert new.count("--json") == words.count("--json")

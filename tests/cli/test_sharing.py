@@ -125,7 +125,7 @@ def test_the_reason_is_shown_if_members_do_not_reach_the_network(daemon: CannedD
     assert result.stderr.count("restore the link") == 1
 
 
-def test_what_is_no_network_is_refused_with_an_example(daemon: CannedDaemon) -> None:
+def test_an_invalid_network_is_refused_with_an_example(daemon: CannedDaemon) -> None:
     result = typed(daemon, "share", "192.168.1.0/33")
     assert (result.exit_code, daemon.asked) == (2, [])
     assert "192.168.1.0/24" in result.stderr

@@ -110,7 +110,7 @@ def test_a_file_called_like_a_token_is_read(
 
 
 @pytest.mark.parametrize("content", [b"", b" \n", b"\xff\xfe", "smeg1.\u00e4".encode(), b"a" * 40000, b"smeg1.\0\xff"])
-def test_what_cannot_be_a_token_is_refused_here(daemon: CannedDaemon, content: bytes) -> None:
+def test_a_malformed_token_is_refused_without_the_daemon(daemon: CannedDaemon, content: bytes) -> None:
     result = run(daemon, "join-mesh", "-", stdin=content)
     assert (result.exit_code, daemon.asked) == (1, [])
     assert result.stderr.startswith("error: ")

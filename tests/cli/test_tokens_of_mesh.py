@@ -21,20 +21,20 @@ def listed(folder: Path, *tokens: dict[str, object], arguments: tuple[str, ...] 
     return result.stdout.splitlines()[1:], result.stderr
 
 
-def test_it_shows_how_often_each_was_used_and_by_whom(tmp_path: Path) -> None:
+def test_each_token_is_listed_with_its_uses_and_users(tmp_path: Path) -> None:
     (row,), said = listed(tmp_path, TOKEN)
     assert "2 of 3" in row
     assert row.endswith("web, lab")
     assert said == ""
 
 
-def test_what_is_over_is_shown_only_if_asked_for(tmp_path: Path) -> None:
+def test_invalid_tokens_are_listed_only_with_all(tmp_path: Path) -> None:
     over = {**TOKEN, "state": "used up"}
     assert listed(tmp_path, over)[0] == []
     assert len(listed(tmp_path, over, arguments=("--all",))[0]) == 1
 
 
-def test_where_none_is_known_it_says_who_may_know_some(tmp_path: Path) -> None:
+def test_an_empty_list_has_a_note_about_other_admins(tmp_path: Path) -> None:
     rows, said = listed(tmp_path)
     assert rows == []
     assert "admin that created" in said

@@ -20,7 +20,7 @@ from tests.canned_daemon import CannedDaemon
 from tests.cli.commands import LONG, MADE, MEMBER, STATUS, STEP, WAY, WHY, process, read_terminal, run
 
 
-def test_status_shows_what_is_wrong_and_leaves_out_what_is_not(daemon: CannedDaemon) -> None:
+def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = {
         **STATUS,
         "healthy": False,
@@ -60,7 +60,7 @@ def test_a_table_in_a_pipe_is_aligned_columns_without_tabs(daemon: CannedDaemon)
     assert "\x1b" not in head + first + second
 
 
-def test_of_a_client_the_names_of_those_are_shown_that_it_is_reached_through(daemon: CannedDaemon) -> None:
+def test_a_client_is_shown_with_the_names_of_its_relays(daemon: CannedDaemon) -> None:
     via = [{"node": letter * 52, "name": name} for letter, name in (("p", "paris"), ("e", "exit-1"))]
     daemon.answers["members"] = {"members": [MEMBER, {**MEMBER, "role": "client", "via": via}]}
     head, peer, client = run(daemon, "members", "paris").stdout.splitlines()
@@ -158,7 +158,7 @@ def test_a_terminal_that_lacks_a_letter_shows_its_code(daemon: CannedDaemon) -> 
 
 
 @given(st.text())
-def test_what_is_shown_is_printable_and_printable_text_is_shown_as_it_is(text: str) -> None:
+def test_clean_escapes_only_unprintable_text(text: str) -> None:
     assert legible(clean(text)).isprintable()
     assert clean(clean(text)) == clean(text)
     assert not text.isprintable() or clean(text) == text
@@ -171,7 +171,7 @@ def test_why_shows_each_step_with_its_rule(daemon: CannedDaemon) -> None:
     assert "not reached: nobody offers it" in run(daemon, "why", "fd00::7").stdout
 
 
-def test_routes_shows_the_way_and_what_is_taken_of_it(daemon: CannedDaemon) -> None:
+def test_routes_shows_each_path_and_its_parts_in_use(daemon: CannedDaemon) -> None:
     advertisement = {"mesh": "lyon", "prefix": "fd02::/64", "path": ["paris"], "behind": ""}
     daemon.answers["routes"] = {"routes": [WAY], "offers": [advertisement]}
     shown = run(daemon, "routes").stdout

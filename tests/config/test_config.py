@@ -236,13 +236,13 @@ def test_replaced_keys_name_keys_that_exist() -> None:
     assert not {key.name for key in KEYS} & set(NO_LONGER_USED)
 
 
-def test_a_key_set_twice_is_told_where_it_stood_first() -> None:
+def test_a_repeated_key_is_reported_with_its_first_line() -> None:
     (line,) = mistakes("mtu: 1400\nname: a\nmtu: 1500")
     assert line == "3: mtu: is set twice; the first is on line 1; expected each key once"
 
 
 @pytest.mark.parametrize("text", ["- mtu", "mtu", "~", "[]"])
-def test_what_is_not_a_mapping_is_refused(text: str) -> None:
+def test_a_file_that_is_not_a_mapping_is_refused(text: str) -> None:
     assert "expected a mapping" in mistakes(text)[0]
 
 
@@ -296,7 +296,7 @@ def test_a_runtime_folder_has_room_for_the_socket(length: int) -> None:
         "0.0.0.0", "224.0.0.1", "a." * 127 + "toolong", "x" * 64, "host:port", "host:\uff11",
     ],
 )  # fmt: skip
-def test_what_nobody_could_dial_is_no_endpoint(text: str) -> None:
+def test_an_endpoint_that_cannot_be_dialled_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r".+"):
         public_endpoint(text)
 
@@ -332,7 +332,7 @@ def test_a_users_folders_are_where_xdg_says() -> None:
     assert config.runtime_dir == config.state_dir / "run"
 
 
-def test_a_user_without_a_home_is_told() -> None:
+def test_a_user_without_a_home_folder_gets_an_error() -> None:
     with pytest.raises(LocalError) as caught:
         defaults("h", False, {})
     assert caught.value.problem.code == "no-home"
@@ -369,7 +369,7 @@ yamlish = st.lists(st.sampled_from(PIECES) | st.text(max_size=3)).map("".join)
 @example("mtu: [1,\r\n")
 @example('stateDir: "/\\ud800"')
 @example("repairInterval: 1" + ":59" * 400 + ".5")
-def test_no_text_does_more_than_be_refused_at_lines_that_it_has(text: str) -> None:
+def test_any_text_is_accepted_or_refused_with_valid_line_numbers(text: str) -> None:
     try:
         parse(text, "node.yaml")
     except LocalError as error:
@@ -381,7 +381,7 @@ def test_no_text_does_more_than_be_refused_at_lines_that_it_has(text: str) -> No
             assert 1 <= int(found[1]) <= count, mistake
 
 
-def test_what_is_said_of_routes_becomes_a_policy_for_each_mesh() -> None:
+def test_the_keys_for_routes_become_a_policy_for_each_mesh() -> None:
     policy = parse(ALL, "node.yaml").routes
     lans = {IPv6Network("2001:db8:1::/48"), IPv6Network("2001:db8:2::/48")}
     assert (policy.behind, policy.weight, policy.shard_bits) == (frozenset({DEFAULT, *lans}), 255, 3)
@@ -413,7 +413,7 @@ def test_what_is_said_of_routes_becomes_a_policy_for_each_mesh() -> None:
         ("weight: 256\nshards: 512\n", [(1, "out of range"), (2, "out of range")]),
     ],
 )
-def test_what_is_wrong_for_one_mesh_is_said_with_its_place(text: str, said: list[tuple[int, str]]) -> None:
+def test_a_mistake_for_one_mesh_is_reported_with_its_path(text: str, said: list[tuple[int, str]]) -> None:
     found = mistakes(text)
     assert len(found) == len(said)
     for line, (number, words) in zip(found, said, strict=True):

@@ -127,7 +127,7 @@ def test_check_names_every_mistake_with_its_line() -> None:
     assert "config init" in run("check", "/nonexistent/file").stderr
 
 
-def test_of_the_predecessors_file_it_is_said_what_each_key_became() -> None:
+def test_check_shows_the_translation_of_each_key_of_the_predecessor() -> None:
     result = run("check", "-", "--json", stdin=OLD)
     assert result.exit_code == 3
     answer = orjson.loads(result.stdout)
@@ -147,7 +147,7 @@ def test_of_the_predecessors_file_it_is_said_what_each_key_became() -> None:
 
 
 @pytest.mark.parametrize("key", sorted({*NO_LONGER_USED, *RENAMED}))
-def test_no_key_of_the_predecessor_goes_without_a_word(key: str) -> None:
+def test_every_key_of_the_predecessor_is_translated_or_explained(key: str) -> None:
     (row,) = translate(f"{key}: 7").keys
     assert row.now or row.why
 
@@ -172,7 +172,7 @@ scalar = st.none() | st.booleans() | numbers | printable | st.lists(numbers, max
 
 @settings(deadline=None)
 @given(st.dictionaries(names, scalar | st.dictionaries(names, scalar, max_size=3)))
-def test_what_a_file_of_the_predecessor_becomes_is_always_right(content: dict[str, Any]) -> None:
+def test_a_translated_file_is_always_valid(content: dict[str, Any]) -> None:
     text = orjson.dumps(content).decode()
     found = translate(text)
     parse(found.text, "file", BASE)
@@ -181,7 +181,7 @@ def test_what_a_file_of_the_predecessor_becomes_is_always_right(content: dict[st
 
 @settings(deadline=None)
 @given(st.text(max_size=60))
-def test_what_is_no_yaml_mapping_is_refused(text: str) -> None:
+def test_a_text_that_is_not_a_mapping_cannot_be_translated(text: str) -> None:
     try:
         translate(text)
     except LocalError as error:

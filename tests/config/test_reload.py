@@ -38,7 +38,7 @@ NEEDS_RESTART = {key.name for key in KEYS if key.restart}
 
 @QUICK
 @given(st.sets(st.sampled_from([key.name for key in KEYS])))
-def test_each_key_that_differs_is_named_once_as_what_it_is(names: set[str]) -> None:
+def test_each_changed_key_is_listed_once_as_applied_or_as_needing_a_restart(names: set[str]) -> None:
     other = parse(ALL, "node.yaml")
     chosen = {key.field: getattr(other, key.field) for key in KEYS if key.name in names}
     read = replace(BASE, **chosen)
@@ -53,12 +53,12 @@ def test_each_key_that_differs_is_named_once_as_what_it_is(names: set[str]) -> N
     assert (again.at_once, again.restart) == ((), change.restart)
 
 
-def test_what_is_set_for_one_mesh_counts_at_once() -> None:
+def test_settings_for_one_mesh_apply_at_once() -> None:
     read: Config = parse("meshes: {home: {acceptDefaults: true}}", "node.yaml", BASE)
     assert compare(BASE, read).at_once == ("meshes",)
 
 
-def test_the_docs_name_what_needs_a_restart() -> None:
+def test_the_docs_list_the_keys_that_need_a_restart() -> None:
     (said,) = re.findall(
         r"take effect only after a restart(.*?)\n\n", (DOCS / "configuration.md").read_text(), re.DOTALL
     )
@@ -109,7 +109,7 @@ def said(policies: list[RoutePolicy]) -> tuple[object, ...]:
 
 @pytest.mark.parametrize("now", range(len(POLICIES)))
 @pytest.mark.parametrize("before", range(len(POLICIES)))
-def test_a_policy_that_is_read_again_comes_to_what_it_comes_to_from_the_start(before: int, now: int) -> None:
+def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(before: int, now: int) -> None:
     assert said([POLICIES[before], POLICIES[now]]) == said([POLICIES[now]])
 
 
@@ -128,7 +128,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Daemon, Dae
         yield one, two
 
 
-def test_keys_count_at_once_and_the_mesh_goes_on(pair: tuple[Daemon, Daemon]) -> None:
+def test_a_reload_applies_keys_and_keeps_the_mesh(pair: tuple[Daemon, Daemon]) -> None:
     one, two = pair
     assert one.does("reload") == {"changed": [], "restart": []}
     one.configure(

@@ -19,7 +19,7 @@ MESHES = {ID: "home", "z3fa4xodguhdlnwieuiirowpevefy7vh": "office"}
 
 
 @pytest.mark.parametrize("name", ["home", "Home", ID, ID.upper(), ID[:12], ID[:20]])
-def test_a_mesh_is_meant_by_its_name_its_id_or_the_beginning_that_is_shown(name: str) -> None:
+def test_a_mesh_is_matched_by_its_name_its_id_or_its_short_id(name: str) -> None:
     text = f"advertiseRoutes: true\nmeshes:\n  {name}: {{advertiseRoutes: false, postUp: /bin/true}}\n"
     config = parse(text, "file")
     assert not config.routes.of(ID, "home").bridge
@@ -28,7 +28,7 @@ def test_a_mesh_is_meant_by_its_name_its_id_or_the_beginning_that_is_shown(name:
     assert remarks(text, "file", MESHES) == []
 
 
-def test_settings_of_no_mesh_are_told_with_the_one_that_was_meant() -> None:
+def test_settings_for_an_unknown_mesh_get_a_remark_with_a_suggestion() -> None:
     text = "mtu: 1400\nmeshes:\n  home: {acceptDefaults: true}\n  ofice: {acceptDefaults: true}\n  eiehh: {}\n"
     first, second = remarks(text, "file", MESHES)
     assert first.startswith("file:4: meshes.ofice: this node is in no mesh with this name or id (did you mean office?)")
@@ -37,18 +37,18 @@ def test_settings_of_no_mesh_are_told_with_the_one_that_was_meant() -> None:
 
 
 @pytest.mark.parametrize("place", ["0.0.0.0:9478", '"*:9478"', '"[::]:9478"'])
-def test_metrics_for_everybody_are_told(place: str) -> None:
+def test_metrics_on_every_address_get_a_remark(place: str) -> None:
     (note,) = remarks(f"metricsListen: {place}", "file", None)
     assert note.startswith("file:1: metricsListen: every address of this host serves the metrics")
 
 
-def test_a_role_that_a_metered_line_overrides_is_told() -> None:
+def test_a_role_that_metered_overrides_gets_a_remark() -> None:
     (note,) = remarks("metered: true\nrole: peer", "file", None)
     assert note == "file:2: role: has no effect, because a node with `metered: true` is a client"
     assert remarks("metered: true\nrole: client", "file", None) == []
 
 
-def test_every_check_tells_the_same(tmp_path: Path) -> None:
+def test_the_command_the_daemon_and_a_reload_give_the_same_remark(tmp_path: Path) -> None:
     with end_at_last() as make:
         daemon: Daemon = make(tmp_path / "d")
         daemon.start()

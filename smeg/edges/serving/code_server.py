@@ -131,9 +131,8 @@ class CodeServer:
 
     def _add_offer(self, request: dict[str, Any]) -> dict[str, Any]:
         try:
-            number, words = self._offers.add(
-                str(request["token"]).encode(), time.monotonic() + float(request["seconds"])
-            )
+            deadline = time.monotonic() + float(request["seconds"])
+            number, words = self._offers.add(str(request["token"]).encode(), deadline)
         except LocalError as error:
             return {"error": [error.problem.code, error.problem.message, error.problem.hint]}
         return {"number": number, "words": words}

@@ -88,7 +88,7 @@ class ControlServer:
             try:
                 open_to_group(path.parent, self._group)
             except LocalError:
-                # The usual group was not asked for, so the daemon can do without it.
+                # The configuration does not name the default group, so the daemon can do without it.
                 if group:
                     raise
                 self._group = None

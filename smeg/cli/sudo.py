@@ -18,7 +18,7 @@ _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli service")
 
 
 def with_sudo(command: str) -> str:
-    """A command as this user has to type it. It may consist of several commands that are joined by `&&` or `||`."""
+    """The command with `sudo` where this user needs it. It may be several commands, joined by `&&` or `||`."""
     parts = _JOINED.split(command)
     plain = [part.removeprefix("sudo ") for part in parts]
     return "".join(f"sudo {each}" if _needs_sudo(each) else each for each in plain)
@@ -38,8 +38,5 @@ def _needs_sudo(command: str) -> bool:
         # sudo may not be installed.
         return False
     program = command.partition(" ")[0]
-    return (
-        program in _NEED_ROOT
-        or command.startswith(_ROOT_ONLY_COMMANDS)
-        or (program == "smeg-cli" and by_sudo and is_root)
-    )
+    ran_with_sudo = program == "smeg-cli" and by_sudo and is_root
+    return ran_with_sudo or program in _NEED_ROOT or command.startswith(_ROOT_ONLY_COMMANDS)

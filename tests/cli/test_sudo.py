@@ -7,7 +7,7 @@ import os
 import pytest
 
 from smeg.cli.doctor import active_firewall
-from smeg.cli.typed_commands import with_sudo_in_text
+from smeg.cli.sudo import with_sudo_in_text
 
 ROOT, USER = 0, 1000
 FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
@@ -34,7 +34,7 @@ FIREWALL = "open it with `ufw allow 51800/tcp && ufw allow 51820/udp`"
         (USER, True, "set `role: client`, or use `wg`", "set `role: client`, or use `wg`"),
     ],
 )
-def test_sudo_stands_where_this_user_needs_it(
+def test_sudo_is_added_where_this_user_needs_it(
     monkeypatch: pytest.MonkeyPatch, uid: int, by_sudo: bool, text: str, shown: str
 ) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: uid)
@@ -44,7 +44,7 @@ def test_sudo_stands_where_this_user_needs_it(
     assert with_sudo_in_text(text) == shown
 
 
-def test_a_firewall_is_called_as_people_know_it_and_rules_that_do_not_last_are_no_surprise() -> None:
+def test_a_firewall_has_its_usual_name_and_a_hint_if_rules_do_not_persist() -> None:
     assert active_firewall(["ufw allow 51800/tcp", "ufw allow 51820/udp"]) == ("ufw", "")
     name, kept = active_firewall(["ip6tables-legacy -I INPUT -j ACCEPT", "iptables -I INPUT -j ACCEPT"])
     assert (name, kept.partition(",")[0]) == ("iptables", "to keep the rules")
