@@ -28,7 +28,6 @@ from smeg.schedule import Schedule
 from smeg.wire import Word, expect, pack, unpack
 
 PEERS_PER_ROUND = 3
-"""peers that are asked in one round."""
 ROUND_TIMEOUT = 5.0
 """seconds to wait for the answers, or more if this node's line is slow."""
 ROUND_TRIPS = 6
@@ -49,6 +48,8 @@ ROUNDS_TO_CHANGE = 2
 """rounds with the same result that are needed for a change."""
 CONFIRM_AFTER = 1.0
 """seconds from a round that contradicts the current result to the next round."""
+RETRIES, RETRY_AFTER = 4, 5.0
+"""How often an inconclusive round is repeated while a change is likely, and after how many seconds."""
 LONGEST_INTERVAL = 900.0
 """The longest time between two rounds while nothing changes, in seconds."""
 INTERVAL_GROWTH = 4
@@ -86,7 +87,8 @@ class Dialability:
     def __init__(self, reason: str = "") -> None:
         self.reason = reason
         self._contradictions = 0
-        """Rounds in a row that contradict `reason`."""
+        """Rounds that contradict `reason`, without one between them that confirms it."""
+        self._retries_left = 0
         self._changed_at = float("-inf")
         self._backoff = Backoff(None, HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
         self._hold = 0.0
@@ -97,20 +99,24 @@ class Dialability:
     def moved(self) -> None:
         """This host has moved, so the earlier result says little. The next change does not have to wait."""
         self._changed_at -= self._hold
-        self._interval, self._contradictions = HOLD, 0
+        self._interval, self._contradictions, self._retries_left = HOLD, 0, RETRIES
 
     def judge(self, found: str | None, now: float) -> float:
         """Count the `outcome` of a round. Returns the seconds until the next one."""
+        if found is None and self._retries_left:
+            self._retries_left -= 1
+            return RETRY_AFTER
         if found is None or bool(found) == bool(self.reason):
-            self._contradictions = 0
+            self._contradictions = self._retries_left = 0
             interval, self._interval = self._interval, min(INTERVAL_GROWTH * self._interval, LONGEST_INTERVAL)
             return interval
-        self._contradictions += 1
+        self._contradictions, self._retries_left = self._contradictions + 1, RETRIES
         held_until = self._changed_at + self._hold
         if self._contradictions < ROUNDS_TO_CHANGE or now < held_until:
             return max(CONFIRM_AFTER, held_until - now)
         self._hold = self._interval = self._backoff.failed(now)
-        self.reason, self._contradictions, self._changed_at = found, 0, now
+        self.reason, self._changed_at = found, now
+        self._contradictions = self._retries_left = 0
         return self._hold
 
 

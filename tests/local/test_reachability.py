@@ -18,6 +18,7 @@ from smeg.local.dial_backs import AT_ONCE, DialBacks
 from smeg.local.reachability import (
     LONGEST_HOLD,
     LONGEST_INTERVAL,
+    RETRIES,
     STAND_IN_AFTER,
     Dialability,
     Reachability,
@@ -141,6 +142,36 @@ def test_who_cannot_be_dialled_finds_out_in_seconds_and_is_seldom_asked_about_af
     wire.dial = lambda _: m.Reached(True, True, True)
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.reason == ""
+
+
+@pytest.mark.parametrize("late_rounds", [(1,), (2,), (2, 4), (1, 2, 3), (1, 3, 4, 5), (2, 3, 4)])
+def test_after_a_reload_a_client_soon_becomes_a_peer_although_one_of_two_testers_times_out(
+    late_rounds: tuple[int, ...],
+) -> None:
+    wire = Wire(lambda _: m.Reached(False, False, True))
+    wire.know(members(*NODES[:3]))
+    wire.run(HOUR)
+    assert wire.asker.reason == "tcp+udp"
+    rounds_before = wire.dialled // 2
+
+    def dial(attempt: m.DialBack) -> m.Reached:
+        is_late = wire.asked == NODES[1].key and attempt.number - rounds_before in late_rounds
+        return m.Reached(True, not is_late, True)
+
+    wire.dial = dial
+    wire.asker.moved(wire.now)
+    wire.run(30)
+    assert wire.asker.reason == ""
+
+
+def test_inconclusive_rounds_are_repeated_only_a_few_times() -> None:
+    wire = Wire(lambda _: None)
+    wire.know(members(*NODES[:2]))
+    wire.run(HOUR)
+    before = wire.dialled
+    wire.asker.moved(wire.now)
+    wire.run(HOUR)
+    assert wire.dialled - before == before + RETRIES
 
 
 def test_a_founder_is_a_peer_and_nobody_is_asked() -> None:
