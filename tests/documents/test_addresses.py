@@ -161,7 +161,7 @@ def test_an_endpoint_is_read_into_canonical_form(text: str, canonical: str) -> N
         "1.2.3.4.5:6",
     ],
 )
-def test_what_is_no_endpoint_is_refused(text: str) -> None:
+def test_a_malformed_endpoint_is_refused(text: str) -> None:
     with pytest.raises(RemoteError) as refused:
         parse_endpoint(text)
     assert refused.value.problem.code == "bad-endpoint"

@@ -20,6 +20,7 @@ from smeg.local.card_requests import revised
 from smeg.messages import Request
 from smeg.model.stored import StoredMesh
 from tests.builders import QUICK, MadeMesh, record_of
+from tests.local.worlds import UntracedWorld
 
 MESH = "demo"
 FOUNDER = MadeMesh("cards").founder()
@@ -108,7 +109,7 @@ def test_of_whatever_stands_in_their_place_comes_a_card_or_a_malformed_record(fi
         {"services": [{"name": f"a{n:02}", "port": 80, "text": ["k=" + "x" * 200]} for n in range(8)]},
     ],
 )
-def test_what_is_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]) -> None:
+def test_a_card_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]) -> None:
     with pytest.raises(RemoteError) as caught:
         read_record(sealed(fields))
     assert caught.value.problem.code == "malformed"
@@ -155,7 +156,7 @@ def test_every_blank_in_a_description_is_a_space_and_none_is_at_its_end() -> Non
         ("delete-service", {}),
     ],
 )
-def test_what_is_asked_wrongly_changes_nothing_and_says_where_help_is(command: str, arguments: dict[str, Any]) -> None:
+def test_a_wrong_request_changes_nothing_and_points_to_the_help(command: str, arguments: dict[str, Any]) -> None:
     with pytest.raises(LocalError) as caught:
         revised(BLANK, command, arguments)
     assert caught.value.problem.code == "bad-argument"
@@ -192,7 +193,7 @@ class SmallDisk(MemoryDisk):
 
 
 def make(hosts: int, seed: int = 1) -> World:
-    world = World(seed, hosts, heartbeat_interval=1.0, repair_interval=1.0)
+    world = UntracedWorld(seed, hosts, heartbeat_interval=1.0, repair_interval=1.0)
     world.start()
     world.form(MESH)
     everybody = {host.name: "alive" for host in world.hosts}
@@ -247,7 +248,7 @@ def test_an_alias_that_somebody_has_is_refused_and_free_when_it_is_given_up() ->
     assert problems(two) == []
 
 
-def test_what_another_is_called_is_no_alias_and_who_comes_later_to_a_name_that_is_one_is_told() -> None:
+def test_a_name_in_use_is_refused_as_alias_and_a_later_namesake_is_warned() -> None:
     world = make(2)
     one, two = world.hosts
     with pytest.raises(LocalError) as caught:

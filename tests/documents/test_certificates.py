@@ -273,7 +273,7 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
     assert len(chain) == 3 + 2 * (2 + USES_SLACK)
 
 
-def test_what_a_chain_gives_back_lets_another_follow_it() -> None:
+def test_the_documents_of_a_chain_let_another_chain_verify_it() -> None:
     chain = Chain(MESH.id, VERIFIER)
     chain.establish(CLIENT.credential, advertised(CLIENT.certificates))
     for documents in (chain.documents(), chain.ancestry([CLIENT.credential])):
@@ -283,7 +283,7 @@ def test_what_a_chain_gives_back_lets_another_follow_it() -> None:
     assert receiver.establish(CLIENT.credential, advertised(chain.lineage(CLIENT.credential))).node == CLIENT.key
 
 
-def test_what_entered_the_pool_is_told_once_and_ancestors_first() -> None:
+def test_stored_certificates_are_drained_once_and_ancestors_first() -> None:
     chain = Chain(MESH.id, VERIFIER)
     chain.establish(GUEST.credential, advertised(GUEST.certificates))
     assert established(chain.drain(), GUEST.credential).node == GUEST.key

@@ -224,7 +224,7 @@ def test_the_largest_evict_is_read_and_fits_into_a_gossip_message() -> None:
     assert read_remove(read(document.raw)).admitted == admitted
 
 
-def test_what_the_notary_keeps_is_bounded_in_number_and_bytes() -> None:
+def test_the_cache_of_the_verifier_is_bounded_in_number_and_bytes() -> None:
     verifier = Verifier(bound=4, bound_bytes=3000)
     records = [GUEST.record(counter).raw for counter in range(1, 12)]
     for record in records:

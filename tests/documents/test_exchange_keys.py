@@ -37,7 +37,7 @@ def test_both_ends_make_the_same_proof_and_nobody_else_does() -> None:
 
 
 @pytest.mark.parametrize("other", [b"", bytes(31), bytes(33), x25519_public(ONE)[:-1], x25519_public(ONE) + b"\0"])
-def test_what_is_no_key_proves_nothing(other: bytes) -> None:
+def test_an_invalid_key_proves_nothing(other: bytes) -> None:
     with pytest.raises(RemoteError):
         possession(ONE, other, b"message")
 

@@ -38,7 +38,7 @@ def test_a_proof_counts_for_its_node_and_mesh_alone():
 
 @given(st.binary(max_size=130), st.binary(min_size=32, max_size=32))
 @QUICK
-def test_what_is_no_proof_or_no_key_is_refused(proof, key):
+def test_a_malformed_proof_or_key_is_refused(proof, key):
     assert not proves_keys(proof, MESH, NODE, key, key)
     for small in (0, 1, 2**255 - 20, 2**255 - 19):
         assert not proves_keys(proof, MESH, NODE, small.to_bytes(32, "little"), key)

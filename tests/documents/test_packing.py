@@ -32,13 +32,13 @@ BODIES = st.one_of(
 @example([bytes(64) + b'"' + b"A" * 43 + b'"' + b"A" * 43 + b'"'])
 @example([bytes(64) + b'"' + b"A" * 42 + b'B"'])
 @example(PAPERS)
-def test_what_is_packed_comes_back_byte_for_byte(documents: list[bytes]) -> None:
+def test_packed_documents_come_back_byte_for_byte(documents: list[bytes]) -> None:
     assert unpack(pack(documents, MESH.id), MESH.id) == tuple(documents)
 
 
 @QUICK
 @given(st.lists(st.binary(min_size=32, max_size=32), max_size=MAX_KNOWN + 1).map(tuple), SIGNATURES, TEXTS)
-def test_what_is_known_anyway_comes_back_too(known: tuple[bytes, ...], signature: bytes, text: str) -> None:
+def test_known_values_come_back_too(known: tuple[bytes, ...], signature: bytes, text: str) -> None:
     document = signature + orjson.dumps([text, *map(base64, known), base64(bytes(32))])
     assert unpack(pack([document, document], MESH.id, known), MESH.id, known) == (document, document)
 

@@ -79,7 +79,7 @@ def test_documented_damage_has_the_documented_code(vector: dict[str, str]) -> No
     assert code(vector["text"]) == vector["code"]
 
 
-def test_what_is_written_reads_back_the_same() -> None:
+def test_a_written_token_reads_back_the_same() -> None:
     token = read_token(OWN)
     again = write_token(token.name, token.admin.document, token.invite.document, token.seed, token.contacts)
     assert again == Secret(OWN.encode())

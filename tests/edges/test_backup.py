@@ -47,7 +47,7 @@ def backed_up(folder: Path) -> bytes:
     return archive
 
 
-def test_it_comes_back_as_it_was_and_counts_as_kept_elsewhere(tmp_path: Path) -> None:
+def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: Path) -> None:
     archive = backed_up(tmp_path / "old")
     (tmp_path / "new").mkdir(mode=0o700)
     assert put_back(tmp_path / "new", archive) == ("home",)
@@ -79,7 +79,9 @@ def test_nothing_changes_when_it_is_damaged_and_a_crash_does_not_leave_half_of_i
     assert load(folder) == load(tmp_path / "old")
 
 
-def test_it_opens_by_its_passphrase_alone() -> None:
+def test_a_backup_opens_only_by_its_passphrase(monkeypatch: pytest.MonkeyPatch) -> None:
+    # A file names its own cost, so a cheap one is read in the same way.
+    monkeypatch.setattr("smeg.edges.disk.sealed.COST", 2**8)
     sealed = seal(b"keys", PASSPHRASE)
     assert unseal(sealed, PASSPHRASE) == b"keys"
     # The same passphrase, with the umlaut composed as on another keyboard.

@@ -156,7 +156,7 @@ def test_anything_but_one_whole_line_of_a_key_is_damaged_and_never_shown(content
 
 
 @pytest.mark.parametrize("spoil", [LINE.replace(b"=", b"\n"), LINE[:-1], LINE[:-1] + b"\r\n", LINE[:42] + b"1=\n"])
-def test_what_lenient_base64_would_accept_is_damaged(tmp_path: Path, spoil: bytes) -> None:
+def test_a_key_file_that_only_lenient_base64_accepts_is_damaged(tmp_path: Path, spoil: bytes) -> None:
     write_file(tmp_path / "key", spoil, 0o600)
     assert refusal(tmp_path / "key").problem.code == "key-file-damaged"
 

@@ -67,7 +67,7 @@ def test_a_fresh_database_is_of_the_last_version_and_needs_no_copy(tmp_path: Pat
     assert [file.name for file in tmp_path.iterdir()] == ["state.db"]
 
 
-def test_who_goes_back_to_the_older_program_is_told_how_and_that_works(tmp_path: Path) -> None:
+def test_the_hint_for_going_back_to_an_older_program_works(tmp_path: Path) -> None:
     path = tmp_path / "it's here" / "state.db"
     path.parent.mkdir()
     keep(path)

@@ -160,7 +160,7 @@ def test_forgetting_removes_the_keys_of_a_mesh_that_was_never_really_founded(tmp
 
 
 @pytest.mark.parametrize("name", ["", "..", "A2", "a1", "a" * 64, "a/b", "a\n", "a2\n", "ä", "../../etc"])
-def test_what_is_no_mesh_id_never_becomes_a_path(tmp_path: Path, name: str) -> None:
+def test_an_invalid_mesh_id_never_becomes_a_path(tmp_path: Path, name: str) -> None:
     with opened(tmp_path / "state") as store:
         store.load()
         before = everything(tmp_path)
@@ -193,7 +193,7 @@ def test_what_is_no_mesh_id_never_becomes_a_path(tmp_path: Path, name: str) -> N
         replace(mesh(), documents=(bytes(50_000),)),
     ],
 )
-def test_what_could_not_be_read_again_is_not_saved(tmp_path: Path, wrong: StoredMesh) -> None:
+def test_a_mesh_that_could_not_be_read_again_is_not_saved(tmp_path: Path, wrong: StoredMesh) -> None:
     with opened(tmp_path / "state") as store:
         store.load()
         with pytest.raises(LocalError) as caught:

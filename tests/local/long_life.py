@@ -12,8 +12,9 @@ from contextlib import contextmanager
 from random import Random
 from typing import Any
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.errors import LocalError
+from tests.local.worlds import UntracedWorld
 
 MESH = "demo"
 DAY = 24 * 3600
@@ -26,7 +27,7 @@ MONTHS = 120
 class Life:
     def __init__(self, seed: int) -> None:
         self._random = Random(seed)
-        self.world = World(seed, 3, heartbeat_interval=10.0, repair_interval=60.0)
+        self.world = UntracedWorld(seed, 3, heartbeat_interval=10.0, repair_interval=60.0)
         self.world.start()
         self.world.form(MESH)
         self.members = set(self.world.hosts)

@@ -7,11 +7,12 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
+from tests.local.worlds import UntracedWorld
 
 
 def mesh_of(count: int) -> tuple[World, tuple[Host, ...]]:
     """A mesh that the first host has created. The second host has been made an admin."""
-    world = World(7, count, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(7, count, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     first, *others = world.hosts
     first.ask("new-mesh", name="demo")
@@ -49,7 +50,7 @@ def test_an_admin_invites_and_evicts_until_another_removes_it() -> None:
     assert world.run(30.0, lambda: "host4" in first.members("demo"))
 
 
-def test_whom_a_removed_admin_let_in_lately_goes_if_the_remover_says_so() -> None:
+def test_undo_removes_the_members_that_a_removed_admin_admitted_recently() -> None:
     world, (first, second, early, late) = mesh_of(4)
     world.run(100.0, lambda: False)
     late.ask("join-mesh", token=second.ask("invite", mesh="demo")["token"])
@@ -109,7 +110,7 @@ def test_before_the_last_admin_or_the_root_key_goes_somebody_is_warned() -> None
     assert losses(first) == [], "nobody is left who could miss it"
 
 
-def test_who_asks_for_a_member_that_went_is_told_what_became_of_it() -> None:
+def test_the_error_for_a_former_member_says_what_became_of_it() -> None:
     world, (first, second, third, _) = mesh_of(4)
     key = node_id(third.key)
     first.ask("evict", mesh="demo", node="host3")
@@ -127,7 +128,7 @@ def test_who_asks_for_a_member_that_went_is_told_what_became_of_it() -> None:
         first.dashboard.why("host7", 0)
 
 
-def test_whoever_was_made_an_admin_twice_is_removed_twice_and_costs_nobody_the_membership() -> None:
+def test_an_admin_can_be_added_and_removed_twice_without_ending_any_membership() -> None:
     world, (first, second, third, late) = mesh_of(4)
     late.ask("join-mesh", token=second.ask("invite", mesh="demo")["token"])
     for _ in range(2):
@@ -139,7 +140,7 @@ def test_whoever_was_made_an_admin_twice_is_removed_twice_and_costs_nobody_the_m
     assert all(len(host.members("demo")) == 4 for host in (first, second, third, late))
 
 
-def test_whom_an_admin_lets_in_after_its_removal_is_told_that_it_is_no_member() -> None:
+def test_a_node_admitted_by_a_removed_admin_learns_that_it_is_no_member() -> None:
     world, (first, second, third, late) = mesh_of(4)
     network = world.network
     network.partition([first.station.curve, third.station.curve], [second.station.curve, late.station.curve])

@@ -50,7 +50,7 @@ def test_a_code_is_read_as_it_is_written(code: Code) -> None:
         "`7-amber-fox@203.0.113.7`\u200b",
     ],
 )
-def test_what_keyboards_and_messages_make_of_a_code_does_no_harm(typed: str) -> None:
+def test_a_code_survives_keyboards_and_chat_programs(typed: str) -> None:
     assert is_code(typed)
     assert parse_code(typed) == Code(7, "amber-fox", Endpoint("203.0.113.7", DEFAULT_PORT))
 
@@ -133,7 +133,7 @@ def test_a_code_becomes_its_token_and_other_words_become_nothing() -> None:
 
 @given(st.binary(max_size=60).filter(lambda noise: len(noise) != MESSAGE_BYTES))
 @example(b"AP\x17i")
-def test_what_is_no_message_of_the_exchange_is_refused(noise: bytes) -> None:
+def test_a_malformed_exchange_message_is_refused(noise: bytes) -> None:
     with pytest.raises(RemoteError):
         Inviter(7, "amber-fox", noise)
     with pytest.raises(RemoteError):

@@ -43,13 +43,13 @@ def heard(*said: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, .
         (["fe80::1", "fe80::1", "ff02::1", "ff02::1", "::", "::"], ()),
     ],
 )
-def test_two_that_agree_and_are_most_decide(said: list[str], agreed: tuple[str, ...]) -> None:
+def test_a_majority_of_at_least_two_decides(said: list[str], agreed: tuple[str, ...]) -> None:
     assert heard(*said) == agreed
 
 
 @QUICK
 @given(st.lists(st.tuples(st.integers(0, 5), addresses), max_size=30), st.lists(addresses, max_size=30))
-def test_one_that_says_whatever_it_likes_changes_nothing_that_others_agree_on(
+def test_one_lying_member_cannot_change_the_agreed_address(
     honest: list[tuple[int, IPv4Address | IPv6Address]], lies: list[IPv4Address | IPv6Address]
 ) -> None:
     without, hostile = Discovery(), Discovery()
@@ -66,11 +66,11 @@ def test_one_that_says_whatever_it_likes_changes_nothing_that_others_agree_on(
         assert hostile.agreed(EVERYBODY, ()) == without.agreed(EVERYBODY, ()) == (TRUE,)
 
 
-def test_who_is_no_member_has_no_say() -> None:
+def test_reports_of_strangers_do_not_count() -> None:
     assert heard(TRUE, TRUE, members=frozenset({bytes([0])})) == ()
 
 
-def test_what_was_agreed_on_stays_until_others_agree_on_something_else() -> None:
+def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
     discovery = Discovery()
     for number in (1, 2):
         discovery.hear(bytes([number]), ip_address(TRUE).packed)
@@ -84,7 +84,7 @@ def test_what_was_agreed_on_stays_until_others_agree_on_something_else() -> None
     assert discovery.agreed(EVERYBODY, ()) == (LIE,)
 
 
-def test_one_alone_that_says_something_new_makes_a_few_others_be_asked() -> None:
+def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
     discovery = Discovery()
 
     def asked() -> int:
@@ -106,7 +106,7 @@ def test_one_alone_that_says_something_new_makes_a_few_others_be_asked() -> None
     assert asked() == ASKED, "it may have moved back"
 
 
-def test_what_many_say_is_not_all_kept() -> None:
+def test_the_number_of_reports_is_bounded() -> None:
     discovery = Discovery()
     for number in range(10 * KEPT):
         discovery.hear(number.to_bytes(4, "big"), ip_address(TRUE).packed)
@@ -115,7 +115,7 @@ def test_what_many_say_is_not_all_kept() -> None:
 
 @QUICK
 @given(st.binary(max_size=20))
-def test_whatever_is_said_is_an_address_that_can_be_dialled_or_nothing(raw: bytes) -> None:
+def test_any_report_is_a_dialable_address_or_ignored(raw: bytes) -> None:
     found = seen_address(raw)
     assert found is None or not (found.is_loopback or found.is_multicast or found.is_unspecified or found.is_link_local)
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.documents.annexes import read_annex
 from smeg.documents.certificates import Grant, Role
@@ -23,6 +23,7 @@ from smeg.local.renewing import LABEL, Renewing
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh, secret
+from tests.local.worlds import UntracedWorld
 
 PREFIXES = st.builds(
     lambda number, length: IPv6Network((0x2001 << 112 | number << 96, 128)).supernet(new_prefix=length),
@@ -38,7 +39,7 @@ def covered(prefix: IPv6Network, allowed: Grant) -> bool:
 
 @QUICK
 @given(GRANTS, PREFIXES, PREFIXES)
-def test_what_is_granted_is_allowed_until_it_is_revoked(before: Grant, prefix: IPv6Network, other: IPv6Network) -> None:
+def test_a_granted_right_lasts_until_it_is_revoked(before: Grant, prefix: IPv6Network, other: IPv6Network) -> None:
     after = changed_grant(before, {"prefixes": [str(prefix)], "exit": True})
     assert covered(prefix, after)
     assert after.exit
@@ -64,7 +65,7 @@ def may(host: Host, node: str) -> tuple[str, list[str], bool]:
 
 
 def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
-    world = World(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     world.form()
     admin, peer, other = world.hosts
@@ -83,7 +84,7 @@ def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
 
 
 def test_a_node_that_was_off_takes_its_new_rights_when_it_is_back_even_if_the_admin_was_off_in_between() -> None:
-    world = World(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     world.form()
     admin, peer, other = world.hosts
@@ -98,7 +99,7 @@ def test_a_node_that_was_off_takes_its_new_rights_when_it_is_back_even_if_the_ad
     assert world.run(60.0, lambda: may(other, "host2")[2])
 
 
-def test_what_was_granted_before_a_restart_still_stands_when_the_admin_does_not_know_the_members_yet() -> None:
+def test_a_pending_certificate_survives_a_restart_before_the_members_are_known() -> None:
     mesh = MadeMesh("granting")
     admin = mesh.founder("admin")
     peer = mesh.joined("peer", mesh.invite("peer"), admin)
@@ -151,7 +152,7 @@ def test_what_was_granted_before_a_restart_still_stands_when_the_admin_does_not_
 
 
 def test_an_eviction_spares_those_whom_a_changed_member_had_let_in() -> None:
-    world = World(5, 4, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(5, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     # The changed member has the highest key, so it is looked at last.
     first, gone, guest, changed_grant = sorted(world.hosts, key=lambda host: host.key)

@@ -60,7 +60,7 @@ def admitted_by(evicted: int, wall: int, unheard: int, says_why: bool = True) ->
 
 
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=12), st.integers(0, AHEAD[-2]))
-def test_who_is_evicted_again_and_again_may_always_come_back(stays: list[tuple[int, int]], ahead: int) -> None:
+def test_a_node_can_join_again_after_any_number_of_evictions(stays: list[tuple[int, int]], ahead: int) -> None:
     """This holds even for evictions within the same second, with a slow host, and if the node's clock was once ahead.
     The serials run ahead of the clock no further than necessary."""
     serial, wall = WALL + ahead, WALL
@@ -128,7 +128,7 @@ def test_a_place_that_is_silent_is_tried_once_more_with_more_time_and_one_that_r
     assert "another network" not in problem_of(refused).hint
 
 
-def test_who_asked_only_private_addresses_learns_how_to_join_from_another_network() -> None:
+def test_a_joiner_that_tried_only_private_addresses_learns_how_to_join_from_another_network() -> None:
     token, place = read_token(TOKEN), Endpoint("192.168.1.10", 51800)
     token = replace(token, contacts=(replace(CONTACT, endpoints=(place,)),))
     asked = Joining(token, KEYS, grant(), Verifier(), 0.0, WALL)
@@ -136,7 +136,7 @@ def test_who_asked_only_private_addresses_learns_how_to_join_from_another_networ
     assert "From another network, join by the code" in problem_of(asked).hint
 
 
-def test_whoever_is_there_and_lets_nobody_in_is_not_said_to_be_behind_a_firewall() -> None:
+def test_a_contact_that_refuses_connections_is_not_blamed_on_a_firewall() -> None:
     asked = joining()
     asked.link_changed(m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "does not let us in yet", put_off=True), 3.0)
     assert "busy" in problem_of(asked).hint

@@ -6,17 +6,9 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import Host, World
-from tests.local.test_renewing import DAY, codes, days_left, days_pass
+from tests.local.worlds import DAY, codes, days_left, days_pass, formed_mesh
 
 HOUR = 3600.0
-
-
-def mesh_of(count: int) -> World:
-    world = World(11, count, heartbeat_interval=10.0, repair_interval=10.0)
-    world.start()
-    world.form()
-    assert world.run(120.0, lambda: all(len(host.members("demo")) == count for host in world.hosts))
-    return world
 
 
 def months_pass(world: World, months: int) -> None:
@@ -31,7 +23,7 @@ def up(host: Host) -> set[str]:
 
 
 def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None:
-    world = mesh_of(5)
+    world = formed_mesh(5, repair_interval=10.0)
     admin, forgotten, *living = world.hosts
     names = {host.name for host in living}
     admin.kill()
@@ -57,7 +49,7 @@ def test_members_stay_for_years_without_an_admin_and_the_forgotten_end() -> None
 
 @pytest.mark.parametrize("admin_is_back", [False, True])
 def test_all_come_back_one_after_another_who_were_off_together_for_more_than_a_year(admin_is_back: bool) -> None:
-    world = mesh_of(4)
+    world = formed_mesh(4, repair_interval=10.0)
     for host in world.hosts:
         host.kill()
     days_pass(world, 400)
@@ -73,8 +65,8 @@ def test_all_come_back_one_after_another_who_were_off_together_for_more_than_a_y
 
 
 @pytest.mark.parametrize("size", [2, 4])
-def test_one_that_was_off_alone_for_more_than_a_year_is_out_and_is_told(size: int) -> None:
-    world = mesh_of(size)
+def test_a_node_that_alone_was_off_for_over_a_year_expires_and_learns_it(size: int) -> None:
+    world = formed_mesh(size, repair_interval=10.0)
     *others, gone = world.hosts
     gone.kill()
     world.run(60.0)
@@ -85,7 +77,7 @@ def test_one_that_was_off_alone_for_more_than_a_year_is_out_and_is_told(size: in
 
 
 def test_a_clock_that_is_years_ahead_ends_nobody_and_lets_nobody_stay() -> None:
-    world = mesh_of(4)
+    world = formed_mesh(4, repair_interval=10.0)
     admin, wrong, right, gone = world.hosts
     admin.kill()
     wrong.runtime.wall_error = 800 * DAY

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.answers.mesh_view import find_places
 from smeg.names.index import MeshNames
+from tests.local.worlds import UntracedWorld
 
 SEEDS = range(4)
 
@@ -23,8 +24,7 @@ def led_to(seen_by: Host, name: str) -> set[str]:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
-    world = World(seed, 5, heartbeat_interval=1.0, repair_interval=2.0)
-    world.runtime.tracing = False
+    world = UntracedWorld(seed, 5, heartbeat_interval=1.0, repair_interval=2.0)
     founder, older, newcomer, late, _ = world.hosts
     older.called = newcomer.called = "web"
     late.called = founder.name

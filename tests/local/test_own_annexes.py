@@ -93,7 +93,7 @@ EVENTS = st.lists(st.one_of(BODIES, st.sampled_from(["restart", "loss", "record"
 
 @QUICK
 @given(EVENTS, st.randoms(use_true_random=False))
-def test_what_is_wanted_stands_everywhere_through_restarts_losses_and_floors(
+def test_the_wanted_annexes_survive_restarts_lost_disks_and_floors(
     events: list[dict[str, bytes] | str], random: Random
 ) -> None:
     author = Author()
@@ -153,7 +153,7 @@ def test_all_that_stands_may_change_at_once() -> None:
     assert len(author.elsewhere.said(NODE.key)) == MOST
 
 
-def test_what_does_not_fit_is_said_once_and_withdrawn_and_the_rest_is_published() -> None:
+def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_published() -> None:
     author = Author()
     author.want({"grows": b"small", "other": b"1"})
     for _ in range(2):
@@ -197,7 +197,7 @@ def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
     assert made.revise(1000.0) == ()
 
 
-def test_what_is_offered_is_published_and_what_stood_on_disk_withdrawn_after_a_moment() -> None:
+def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> None:
     made, record = advertisements(OLD)
     made.hear(ADVERTISED, 0.5)
     assert made.due() == AFTER_START
@@ -207,7 +207,7 @@ def test_what_is_offered_is_published_and_what_stood_on_disk_withdrawn_after_a_m
     assert made.due() is None
 
 
-def test_who_has_said_nothing_yet_need_not_wait_but_publications_lie_apart() -> None:
+def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
     made.hear(ADVERTISED, 5.0)
     assert labels(made.revise(5.0)) == {f"offer:{PREFIX}": True}
@@ -217,7 +217,7 @@ def test_who_has_said_nothing_yet_need_not_wait_but_publications_lie_apart() -> 
     assert labels(made.revise(5.0 + APART)) == {f"offer:{PREFIX}": False}
 
 
-def test_what_is_offered_again_as_before_is_not_published_again() -> None:
+def test_an_unchanged_offer_is_not_published_again() -> None:
     made, _ = advertisements()
     made.hear(ADVERTISED, 0.0)
     documents = made.revise(0.0)
@@ -228,7 +228,7 @@ def test_what_is_offered_again_as_before_is_not_published_again() -> None:
 
 
 @pytest.mark.parametrize("early", [True, False])
-def test_who_lost_its_database_withdraws_what_others_still_know_of_it(early: bool) -> None:
+def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_have(early: bool) -> None:
     made = OwnAdvertisements(MESH.id, NODE.key, NODE.identity)
     record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STANDING)
     if early:
@@ -243,7 +243,7 @@ def test_who_lost_its_database_withdraws_what_others_still_know_of_it(early: boo
     assert record.counter > OLD.counter
 
 
-def test_what_cannot_be_published_is_a_problem() -> None:
+def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made, _ = advertisements()
     made.hear(
         m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)}), 0.0

@@ -86,7 +86,7 @@ def test_a_client_names_its_carrier_and_says_at_once_when_that_has_news() -> Non
     assert own.says(2.0 + RETURN_AFTER) == own.best[:1]
 
 
-def test_one_whose_daemon_is_down_keeps_a_client_but_gets_none() -> None:
+def test_a_relay_whose_daemon_is_down_keeps_its_clients_but_gets_no_new_ones() -> None:
     own = Own(CLIENT)
     own.dies(down=own.best[:1])
     assert own.says(0.0) == own.best[1:]

@@ -51,9 +51,7 @@ def test_neighbours_count_only_where_nobody_from_outside_was_asked(answers: list
 
 @QUICK
 @given(st.lists(st.sampled_from(["", "udp", "tcp+udp", None]), max_size=200), st.sampled_from(["", "tcp"]))
-def test_whatever_others_say_the_role_changes_seldom_and_comes_to_what_they_agree_on(
-    said: list[str | None], truth: str
-) -> None:
+def test_the_role_changes_seldom_and_converges_for_any_test_results(said: list[str | None], truth: str) -> None:
     dialability, now, changes = Dialability(), 0.0, []
     for found in said:
         before = dialability.reason
@@ -131,7 +129,7 @@ class Wire:
                     self.asker.answered(back, self.now)
 
 
-def test_who_cannot_be_dialled_finds_out_in_seconds_and_is_seldom_asked_about_after() -> None:
+def test_an_unreachable_node_becomes_a_client_in_seconds_and_then_tests_seldom() -> None:
     wire = Wire(lambda _: m.Reached(True, False, True))
     wire.know(members(*NODES))
     wire.run(5)
@@ -181,7 +179,7 @@ def test_a_founder_is_a_peer_and_nobody_is_asked() -> None:
     assert (wire.asker.reason, wire.dialled) == ("", 0)
 
 
-def test_who_has_lost_all_peers_stands_in_for_them_until_one_is_back() -> None:
+def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
     wire = Wire(lambda _: m.Reached(False, False, True))
     wire.know(members(*NODES[:2]))
     wire.run(10)
@@ -209,7 +207,7 @@ def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
 
 @QUICK
 @given(st.integers(1, 3))
-def test_who_knows_only_neighbours_soon_asks_whoever_comes_from_outside(neighbours: int) -> None:
+def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(neighbours: int) -> None:
     outside = NODES[4].key
     wire = Wire(lambda attempt: m.Reached(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES[: neighbours + 1]))
@@ -281,7 +279,7 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
 
 
 @pytest.mark.parametrize(("waited", "counts"), [(2.0, False), (9.0, True)])
-def test_who_gave_up_before_a_slow_handshake_can_be_over_has_found_out_nothing(waited: float, counts: bool) -> None:
+def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(waited: float, counts: bool) -> None:
     """Release 2 gives up after two seconds."""
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)

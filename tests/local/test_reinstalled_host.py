@@ -8,6 +8,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError, Problem
+from tests.local.worlds import UntracedWorld
 
 MESH = "home"
 
@@ -21,7 +22,7 @@ def refused(host: Host, command: str, **arguments: str) -> Problem:
 @pytest.fixture
 def world() -> World:
     """Two hosts. The second one is gone, and has come back as another node with the same name."""
-    made = World(1, 2, heartbeat_interval=1.0, repair_interval=1.0)
+    made = UntracedWorld(1, 2, heartbeat_interval=1.0, repair_interval=1.0)
     made.start()
     made.form(MESH)
     admin, old = made.hosts
@@ -62,7 +63,7 @@ def test_an_evict_by_name_says_which_of_the_two_is_dead(world: World) -> None:
     assert f"{node_id(new.key)[:12]} (alive)" in problem.message
 
 
-def test_who_asks_for_the_way_to_the_name_gets_the_living_node(world: World) -> None:
+def test_why_finds_the_living_node_of_a_name(world: World) -> None:
     admin, old, new = world.hosts
     assert admin.dashboard.why(old.name, 0)["destination"] == address(admin, new)
 

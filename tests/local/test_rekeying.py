@@ -16,6 +16,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
 from smeg.model.device import Backend, DeviceState, InterfaceSpec
 from tests.builders import secret
+from tests.local.worlds import UntracedWorld
 
 DAY = 24 * 3600
 
@@ -48,7 +49,7 @@ class Machine(Host):
         return {name: link.read() for name, link in self.links.items()}
 
 
-class Machines(World):
+class Machines(UntracedWorld):
     def make_host(self, number: int) -> Host:
         return Machine(self, number)
 
@@ -74,7 +75,7 @@ def agreed(world: World, holds: Callable[[dict[str, Any]], bool], name: str = ""
     """Wait until all hosts see that a condition holds for one member, or for all members if no name is given."""
 
     def all_see_it() -> bool:
-        seen = [rows(host) for host in world.hosts]
+        seen = (rows(host) for host in world.hosts)
         return all(
             len(each) == len(world.hosts)
             and all(holds(row) for row in each.values() if not name or row["name"] == name)
@@ -140,7 +141,7 @@ def mesh_id(host: Host) -> str:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_it_makes_no_difference_when_the_daemon_is_killed_meanwhile(seed: int) -> None:
+def test_a_rotation_completes_although_the_daemon_is_killed_meanwhile(seed: int) -> None:
     world, chance = mesh_of(3), Random(seed)
     host, other = world.hosts[seed % 2], world.hosts[2]
     answer = host.ask("rotate-key", mesh="demo")
@@ -232,7 +233,7 @@ def refused(host: Host, **arguments: Any) -> str:
     return error.value.problem.code
 
 
-def test_what_cannot_be_done_is_refused_at_once() -> None:
+def test_an_impossible_rotation_is_refused_at_once() -> None:
     world = mesh_of(3)
     admin, host, _ = world.hosts
     assert refused(host, overlap=-1) == "bad-argument"

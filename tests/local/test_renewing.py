@@ -4,28 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
-
-DAY = 24 * 3600
-
-
-def mesh_of(count: int) -> World:
-    world = World(11, count, heartbeat_interval=10.0, repair_interval=60.0)
-    world.start()
-    world.form()
-    assert world.run(120.0, lambda: all(len(host.members("demo")) == count for host in world.hosts))
-    return world
-
-
-def days_pass(world: World, days: float) -> None:
-    for host in world.hosts:
-        host.runtime.wall_error += days * DAY
-
-
-def days_left(host: Host) -> set[int]:
-    """The days until the certificates of the members end, as this host sees them."""
-    now = host.runtime.wall()
-    return {(row["expires"] - now) // DAY for row in host.dashboard.members("demo")["members"]}
+from scenarios.simulated.simulation import Host
+from tests.local.worlds import DAY, codes, days_left, days_pass, formed_mesh
 
 
 def lasting(host: Host) -> list[tuple[object, ...]]:
@@ -34,12 +14,8 @@ def lasting(host: Host) -> list[tuple[object, ...]]:
     return [(row["name"], row["address"], row["role"], row["admitted_by"]) for row in members]
 
 
-def codes(host: Host) -> set[str]:
-    return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
-
-
 def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
-    world = mesh_of(3)
+    world = formed_mesh(3)
     before = lasting(world.hosts[2])
     for _ in range(8):
         days_pass(world, 200)
@@ -49,7 +25,7 @@ def test_members_stay_for_years_with_the_addresses_that_they_had() -> None:
 
 
 def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
-    world = mesh_of(3)
+    world = formed_mesh(3)
     admin, peer, _ = world.hosts
     admin.kill()
     days_pass(world, 330)
@@ -63,7 +39,7 @@ def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
 
 @pytest.mark.parametrize("command", ["leave-mesh", "evict"])
 def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(command: str) -> None:
-    world = mesh_of(3)
+    world = formed_mesh(3)
     admin, peer, guest = world.hosts
     guest.ask("leave-mesh", mesh="demo")
     assert world.run(60.0, lambda: guest.dashboard.list_meshes() == {"meshes": []})
@@ -79,7 +55,7 @@ def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(c
 
 
 def test_an_admin_that_was_removed_while_it_was_off_stays_a_member() -> None:
-    world = mesh_of(3)
+    world = formed_mesh(3)
     first, second, third = world.hosts
     first.ask("admin-add", mesh="demo", node="host2")
     assert world.run(60.0, lambda: len(second.ask("admin-list", mesh="demo")["admins"]) == 2)

@@ -82,7 +82,7 @@ class Played:
 
 @QUICK
 @given(st.integers(1, 9), st.integers(1, 9), st.booleans())
-def test_what_it_says_first_counts_for_more_than_all_that_others_know_of_it(
+def test_the_first_record_after_a_start_outranks_all_that_others_know(
     on_disk: int, elsewhere: int, heard_before_the_device_is_ready: bool
 ) -> None:
     stored = replace(STORED, documents=(*STORED.admission, record(on_disk, Card("backup"))), card=Card("backup"))

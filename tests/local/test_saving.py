@@ -1,4 +1,4 @@
-"""Changes on their way to the disk: only a change that cannot be written is undone, and contacts are written rarely."""
+"""Changes on their way to the disk: only a change that cannot be written is undone."""
 
 from __future__ import annotations
 
@@ -8,18 +8,13 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.card import Card
-from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
-from smeg.documents.records import OwnRecord
-from smeg.documents.tokens import Contact
 from smeg.errors import LocalError, Problem
-from smeg.local.contacts import CONTACTS_AFTER, CONTACTS_EVERY, StoredContacts
-from smeg.local.neighbours import Neighbours
 from smeg.local.saving import SAVE_AGAIN, Purpose, Saving
 from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh
 
 MESH = MadeMesh("kept")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
@@ -47,48 +42,6 @@ def test_an_unanswered_save_is_repeated_and_its_documents_are_published_once() -
     assert saving.saved(1, SAVE_AGAIN) == [m.Publish(MESH.id, (b"record",))]
     assert saving.saved(1, SAVE_AGAIN) == []
     assert not saving.has_documents_to_publish()
-
-
-def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_differ() -> None:
-    desk = Desk(MESH.id)
-    for node in (OWN, OTHER):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw])
-    neighbours, saving = Neighbours(OWN.key), Saving(STORED)
-    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
-    contacts = StoredContacts(neighbours, saving)
-    contacts.members_changed(0.0)
-    assert contacts.refresh(Schedule(CONTACTS_AFTER - 0.1), active=True) == []
-    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=False) == [], "not before the node takes part"
-    (written,) = contacts.refresh(Schedule(2 * CONTACTS_AFTER), active=True)
-    assert isinstance(written, m.SaveMesh)
-    assert [contact.curve for contact in written.mesh.contacts] == [desk.members[OTHER.key].standing.curve]
-    contacts.members_changed(2 * CONTACTS_AFTER)
-    later = Schedule(2 * CONTACTS_AFTER)
-    assert contacts.refresh(later, active=True) == []
-    assert later.deadline == 2 * CONTACTS_AFTER + CONTACTS_EVERY
-    assert contacts.refresh(Schedule(2 * CONTACTS_AFTER + CONTACTS_EVERY), active=True) == []
-
-
-def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() -> None:
-    typed, inner = Endpoint("home.example.net", 51820), Endpoint("10.0.0.5", 51800)
-    desk = Desk(MESH.id)
-    for node in (OWN, OTHER):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
-    curve = desk.members[OTHER.key].standing.curve
-    neighbours, saving = Neighbours(OWN.key), Saving(STORED)
-    contacts = StoredContacts(neighbours, saving)
-    told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
-    assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})
-    assert isinstance(saved, m.SaveMesh)
-    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
-    contacts.members_changed(0.0)
-    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=True) == [], "nothing has changed"
-    assert saving.stored.contacts == (Contact(curve, (inner,), typed),)
-    # An inner address that the member publishes need not be stored, and may belong to another host tomorrow.
-    contacts.add(Contact(curve, (inner,), replace(inner, port=51820)), 10.0)
-    contacts.members_changed(10.0)
-    told, saved = contacts.refresh(Schedule(CONTACTS_EVERY + CONTACTS_AFTER), active=True)
-    assert told == m.MembersFoundAt(MESH.id, 3, {})
 
 
 def test_a_request_that_waits_behind_a_failed_save_has_it_repeated_at_once() -> None:

@@ -37,7 +37,7 @@ def test_a_contradiction_is_told_when_the_daemon_has_run_for_a_while() -> None:
     assert codes(second, SETTLED + 3.0) == [], "once"
 
 
-def test_it_is_over_when_nothing_more_happens_and_may_come_again() -> None:
+def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
     second = SecondDaemon(MESH.id, "demo")
     second.begin(0.0)
     second.note_conflict(SETTLED)
@@ -53,7 +53,7 @@ def test_it_is_over_when_nothing_more_happens_and_may_come_again() -> None:
 
 @QUICK
 @given(st.floats(0.01, 1.0), st.floats(600.0, 7200.0))
-def test_two_that_contradict_each_other_say_little_in_any_time(late: float, lasts: float) -> None:
+def test_two_conflicting_daemons_publish_few_records(late: float, lasts: float) -> None:
     """Each daemon answers as soon as it may, `late` seconds after the other one has published something."""
     both = SecondDaemon(MESH.id, "demo"), SecondDaemon(MESH.id, "demo")
     for one in both:
@@ -82,7 +82,7 @@ class Elsewhere:
             desk.take([document.raw])
 
 
-def test_whoever_speaks_last_is_contradicted_by_the_other_once_for_each_word() -> None:
+def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
     desk = Desk(MESH.id)
     desk.take(NODE.documents())
     one, other = Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")
@@ -98,7 +98,7 @@ def test_whoever_speaks_last_is_contradicted_by_the_other_once_for_each_word() -
 
 
 @given(st.booleans())
-def test_who_used_a_counter_that_the_other_used_too_speaks_again_if_its_word_was_lost(first: bool) -> None:
+def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool) -> None:
     desk = Desk(MESH.id)
     desk.take(NODE.documents())
     both = [Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")]

@@ -7,15 +7,14 @@ import subprocess
 
 import pytest
 
-from scenarios.simulated.simulation import World
 from smeg.clock import difference, how_to_set
 from smeg.errors import LocalError
-from tests.local.test_renewing import DAY, codes
+from tests.local.worlds import DAY, UntracedWorld, codes
 
 
 @pytest.mark.parametrize("ahead", [-20_000 * DAY, -400 * DAY, 400 * DAY, 90_000 * DAY])
 def test_a_host_joins_and_comes_back_whatever_its_clock_shows(ahead: int) -> None:
-    world = World(3, 4, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(3, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     *right, wrong = world.hosts
     wrong.runtime.wall_error = max(ahead, 1000 - wrong.runtime.wall())
@@ -35,7 +34,7 @@ def test_a_host_joins_and_comes_back_whatever_its_clock_shows(ahead: int) -> Non
 
 
 def test_an_expired_token_is_named_as_such_where_nobody_answers() -> None:
-    world = World(3, 2)
+    world = UntracedWorld(3, 2)
     world.start()
     admin, guest = world.hosts
     admin.ask("new-mesh", name="demo")

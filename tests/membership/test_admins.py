@@ -70,7 +70,7 @@ STATEMENTS = [
 ]
 
 
-def test_who_was_made_an_admin_is_known_to_all_and_may_invite_and_evict() -> None:
+def test_a_new_admin_is_known_to_all_and_may_invite_and_evict() -> None:
     desk = Desk(MESH.id)
     desk.take([*FOUNDER.documents(), *VICTIM.documents()])
     desk.take(appoints(SECOND))
@@ -104,7 +104,7 @@ def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_ke
         assert admins(desk) == keys(SECOND), "what the first one said afterwards does not count"
 
 
-def test_what_a_thief_had_undone_counts_again_once_the_thief_is_removed() -> None:
+def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -> None:
     desk = Desk(MESH.id)
     desk.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
     desk.take([EVICTS[2].raw])
@@ -156,7 +156,7 @@ def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_f
     assert made.drain() == [evicts[0].hash]
 
 
-def test_who_was_evicted_without_a_right_and_is_not_known_otherwise_is_forgotten() -> None:
+def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:
     """Otherwise a node that has never heard of the evict would compare its replica with this one again and again."""
     desks = Desk(MESH.id), Desk(MESH.id)
     for desk, heard in zip(desks, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):

@@ -136,7 +136,7 @@ def taken(made: Desk) -> None:
         (taken, "key-taken"),
     ],
 )
-def test_what_the_mesh_knows_is_a_reason_to_refuse(prepare: Callable[[Desk], None], expected: str) -> None:
+def test_a_request_is_refused_because_of_the_state_of_the_mesh(prepare: Callable[[Desk], None], expected: str) -> None:
     made = desk()
     prepare(made)
     assert refusal(Guest(), made) == expected
@@ -163,7 +163,7 @@ SHORT = grant(expires=WALL)
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_what_a_guest_brings_is_a_reason_to_refuse(guest: Guest, wall: int, expected: str) -> None:
+def test_a_request_is_refused_because_of_its_own_documents(guest: Guest, wall: int, expected: str) -> None:
     assert refusal(guest, wall=wall) == expected
 
 
@@ -205,7 +205,7 @@ def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
     assert refusal(Guest(), made) == "evicted"
 
 
-def test_who_was_evicted_more_than_once_hears_which_certificate_it_needs() -> None:
+def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
     stays = [MESH.joined("guest", MESH.invite(f"stay {serial}"), FOUNDER, serial) for serial in (1, 4, 2)]
     for order in permutations(MESH.lasting_evict(stay).raw for stay in stays):
         made = desk()
@@ -222,7 +222,7 @@ def test_an_evicted_node_with_a_new_token_and_certificate_is_welcome() -> None:
     assert made.admission(FOUNDER).countersign(*guest.request()).serial == 2
 
 
-def test_who_left_may_come_back_within_the_same_second() -> None:
+def test_a_node_that_left_may_come_back_within_the_same_second() -> None:
     made = desk()
     left(made)
     assert made.admission(FOUNDER).countersign(*Guest(serial=2).request()).serial == 2

@@ -35,7 +35,7 @@ def standing_at(node: Node, counter: int, floor: int) -> Document:
 
 @QUICK
 @given(st.text(min_size=1, max_size=40).filter(str.isprintable), st.integers(1, 2**40), st.binary(max_size=3000))
-def test_what_was_sealed_is_read(label: str, counter: int, body: bytes) -> None:
+def test_a_sealed_annex_is_read_back(label: str, counter: int, body: bytes) -> None:
     document = GUEST.annex(label, counter, body)
     found = VERIFIER.read(document.raw)
     assert isinstance(found, Annex)
@@ -55,7 +55,7 @@ def test_what_was_sealed_is_read(label: str, counter: int, body: bytes) -> None:
         ("large", bytes(6000), "annex-too-large"),
     ],
 )
-def test_what_nobody_would_read_is_not_sealed(label: str, body: bytes, code: str) -> None:
+def test_an_unreadable_annex_is_not_sealed(label: str, body: bytes, code: str) -> None:
     with pytest.raises(LocalError) as refused:
         GUEST.annex(label, 1, body)
     assert refused.value.problem.code == code
@@ -307,7 +307,7 @@ def test_two_annexes_with_one_counter_are_reported_once_and_the_lower_hash_wins_
         assert [annex.hash for annex in made.replica.said(GUEST.key)] == [min(twin.hash for twin in twins)]
 
 
-def test_what_a_new_floor_voids_is_obsolete() -> None:
+def test_annexes_below_a_new_floor_are_obsolete() -> None:
     made = desk()
     old = [GUEST.annex("a", 2), GUEST.annex("b", 3)]
     new = GUEST.annex("a", 5)
@@ -343,7 +343,7 @@ def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
 
 @pytest.mark.parametrize("evicted", [True, False])
 @pytest.mark.parametrize("order", [1, -1])
-def test_of_who_was_removed_nothing_is_kept_whatever_came_first(order: int, evicted: bool) -> None:
+def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bool) -> None:
     made = desk()
     remove = MESH.evict(GUEST) if evicted else GUEST.leave(9)
     documents = [GUEST.annex("x", 2), GUEST.annex("y", 3), remove]
@@ -361,7 +361,7 @@ def desk_with(remove: Document) -> Desk:
     return made
 
 
-def test_who_comes_back_may_say_something_again() -> None:
+def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
     made = desk_with(MESH.evict(GUEST))
     again = MESH.joined("guest", MESH.invite("again"), FOUNDER, serial=2)
     made.take([*again.certificates, again.record(5, OwnRecord("guest", floor=5)).raw])
@@ -373,7 +373,7 @@ def test_who_comes_back_may_say_something_again() -> None:
 @given(st.lists(st.integers(0, 7), max_size=20))
 @example([0, 4, 6, 0])
 @example([0, 5, 6, 0])
-def test_what_came_lately_is_passed_over_and_the_replica_is_as_if_it_were_not(which: list[int]) -> None:
+def test_the_cache_of_recent_annexes_does_not_change_the_replica(which: list[int]) -> None:
     again = MESH.joined("guest", MESH.invite("again"), FOUNDER, serial=2)
     parts: list[list[bytes]] = [
         *([annex.raw] for annex in (GUEST.annex("x", 2), GUEST.annex("x", 3), GUEST.annex("x", 3, b"twin"))),
@@ -391,7 +391,7 @@ def test_what_came_lately_is_passed_over_and_the_replica_is_as_if_it_were_not(wh
     assert lately.replica.digest.of() == anew.replica.digest.of()
 
 
-def test_what_others_forge_in_an_authors_name_does_not_use_its_allowance_up() -> None:
+def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
     made = desk()
     forged = seal_annex(MESH.id, GUEST.key, "x", 2, b"said", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):
@@ -410,7 +410,7 @@ def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk
 
 @QUICK
 @given(st.lists(st.sampled_from(everything()), max_size=50), st.integers(1, 7))
-def test_what_is_kept_on_disk_comes_back_the_same(order: list[Said], portion: int) -> None:
+def test_the_stored_annexes_restore_the_same_replica(order: list[Said], portion: int) -> None:
     """It is enough to store the documents that are reported as new, without those that are reported as obsolete."""
     made, disk = Desk(MESH.id), dict[bytes, bytes]()
     papers = [raw for node in NODES for raw in node.certificates]

@@ -5,11 +5,11 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import APART, CODE, Clocks, time_payload
 from smeg.wire import unpack
 from tests.builders import QUICK, WALL
+from tests.local.worlds import UntracedWorld, codes
 
 
 @QUICK
@@ -24,12 +24,8 @@ def test_a_clock_is_wrong_if_it_is_far_from_most_others(ahead: list[int]) -> Non
     assert problem == (clocks.problem is not None) == (far > len(ahead) / 2)
 
 
-def codes(host: Host) -> set[str]:
-    return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
-
-
 def test_a_clock_that_is_a_day_off_raises_an_alarm_there_and_changes_nothing_else() -> None:
-    world = World(19, 4, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(19, 4, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     world.form()
     *others, wrong = world.hosts

@@ -15,7 +15,7 @@ MESH = MadeMesh("first company")
 OWN, *OTHERS = (MESH.founder(f"member {number}") for number in range(4))
 
 
-def test_who_was_alone_says_so_at_the_first_documents_and_waits_for_the_rest() -> None:
+def test_a_lone_node_announces_its_first_members_at_once_and_the_rest_later() -> None:
     ledger = Ledger(MESH.id, VERIFIER)
     made = Membership(
         MESH.id, OWN.key, OWN.identity, OWN.curve, ledger, Random(1), lambda: WALL, 1e6, tuple(OWN.documents())

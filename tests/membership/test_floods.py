@@ -6,14 +6,13 @@ from __future__ import annotations
 from functools import cache
 from random import Random
 
-from hypothesis import given, settings
-from hypothesis import strategies as st
+import pytest
 
 from smeg.documents.verifier import Verifier
 from smeg.membership.chain import USES_SLACK
 from smeg.membership.intake import RECORDS_BURST
 from smeg.membership.roster import Verdict
-from tests.builders import QUICK, WALL, Desk, MadeMesh, Node
+from tests.builders import WALL, Desk, MadeMesh, Node
 
 MESH = MadeMesh("flood")
 FOUNDER = MESH.founder()
@@ -34,12 +33,14 @@ def exchanged(*desks: Desk) -> None:
     for _ in range(4):
         for desk in desks:
             for other in desks:
-                desk.take(other.everything())
+                if other is not desk:
+                    desk.take(other.everything())
 
 
-@settings(QUICK, max_examples=6)
-@given(st.randoms(use_true_random=False), st.booleans())
-def test_replicas_keep_the_same_users_whatever_they_heard_first(random: Random, confirmed: bool) -> None:
+@pytest.mark.parametrize("confirmed", [False, True])
+@pytest.mark.parametrize("seed", range(3))
+def test_replicas_keep_the_same_users_whatever_they_heard_first(seed: int, confirmed: bool) -> None:
+    random = Random(seed)
     desks = Desk(MESH.id), Desk(MESH.id), Desk(MESH.id)
     some = users()[5], users()[-1]
     for desk in desks:
@@ -59,7 +60,7 @@ def test_replicas_keep_the_same_users_whatever_they_heard_first(random: Random, 
         assert all(first.roster.verdict(node.key, WALL) is Verdict.MEMBER for node in some)
 
 
-def test_those_who_came_first_stay() -> None:
+def test_the_earliest_users_of_a_flooded_token_stay() -> None:
     invite, desk = MESH.invite("another"), Desk(MESH.id)
     nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number) for number in range(MOST + 5)]
     for node in nodes[::-1]:

@@ -10,12 +10,13 @@ from typing import Any
 import orjson
 import pytest
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.cli.history import verified
 from smeg.documents.keys import base64, from_base64
 from smeg.documents.removes import Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
+from tests.local.worlds import UntracedWorld
 
 Happened = list[tuple[str, str, str]]
 
@@ -27,7 +28,7 @@ def happened(answer: Mapping[str, Any]) -> Happened:
 @pytest.fixture(scope="module")
 def told() -> tuple[Mapping[str, Any], list[Happened]]:
     """The history as the first admin knows it, with the documents, and the entries that two other members list."""
-    world = World(5, 5, heartbeat_interval=30.0, repair_interval=60.0)
+    world = UntracedWorld(5, 5, heartbeat_interval=30.0, repair_interval=60.0)
     world.start()
     first, second, third, fourth, late = world.hosts
 
@@ -60,7 +61,9 @@ def write(path: Path, told: Mapping[str, Any], documents: list[str]) -> Path:
     return path
 
 
-def test_it_says_who_did_what_and_all_members_agree(told: tuple[Mapping[str, Any], list[Happened]]) -> None:
+def test_the_history_names_actions_and_signers_and_all_members_agree(
+    told: tuple[Mapping[str, Any], list[Happened]],
+) -> None:
     answer, others = told
     assert sorted(happened(answer)) == sorted(
         [
@@ -82,7 +85,9 @@ def test_it_says_who_did_what_and_all_members_agree(told: tuple[Mapping[str, Any
     assert (answer["missing"], answer["listed"] > 0) == (0, True)
 
 
-def test_it_is_checked_without_a_daemon(told: tuple[Mapping[str, Any], list[Happened]], tmp_path: Path) -> None:
+def test_the_history_is_verified_without_a_daemon(
+    told: tuple[Mapping[str, Any], list[Happened]], tmp_path: Path
+) -> None:
     answer, _ = told
     read = verified(write(tmp_path / "all", answer, answer["documents"]), answer["mesh"][:8])
     assert read == {**{name: value for name, value in answer.items() if name != "documents"}, "invalid": 0}

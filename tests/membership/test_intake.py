@@ -35,7 +35,7 @@ def refused(made: Desk, *documents: bytes) -> dict[str, int]:
     return dict(made.intake.refused - counted)
 
 
-def test_what_counts_is_told_once_with_its_certificates() -> None:
+def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
     made = Desk(MESH.id)
     taken = made.take(GUEST.documents())
     assert set(taken.changed) == taken.first_seen == {GUEST.key}

@@ -71,7 +71,7 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
     assert all(items == [newest] for items in pushed)
 
 
-def test_what_one_is_told_who_knew_nothing_is_kept_but_pushed_on_to_nobody() -> None:
+def test_the_initial_state_is_stored_but_not_spread() -> None:
     made = core()
     newest = TALKER.record(2, OwnRecord("newest"))
     out = made.handle(heard(TALKER, pack(Word.STATE, [newest.raw])), 1.0)
@@ -80,7 +80,7 @@ def test_what_one_is_told_who_knew_nothing_is_kept_but_pushed_on_to_nobody() -> 
     assert not [message for message in out if isinstance(message, m.Spread)]
 
 
-def test_who_presents_itself_and_knows_nothing_is_told_all_as_no_news() -> None:
+def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     made, asker = core(), OTHERS[0]
     payload = presentation(EMPTY, [document.raw for document in asker.papers], read_record(asker.record(1)))
     guest = m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(asker.curve), payload)
@@ -93,7 +93,7 @@ def test_who_presents_itself_and_knows_nothing_is_told_all_as_no_news() -> None:
         assert told.index(node.record(1).raw) == told.index(node.papers[-1].raw) + 1
 
 
-def test_whoever_hears_of_a_record_that_has_expired_says_so_and_has_no_member_more() -> None:
+def test_an_expired_record_is_announced_and_adds_no_member() -> None:
     late = MESH.founder("late", given=grant(expires=WALL))
     made = core()
     made.settle(0.0)
@@ -104,16 +104,14 @@ def test_whoever_hears_of_a_record_that_has_expired_says_so_and_has_no_member_mo
 
 
 @pytest.mark.parametrize("at_once", [1, 7, 512])
-def test_what_was_on_disk_counts_in_whatever_order_and_pieces_it_is_read(
-    at_once: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "READ_AT_ONCE", at_once)
     whole = core(reverse=False)
     assert core(reverse=True).ledger.replica == whole.ledger.replica
     assert len(whole.ledger.roster.members) == 12
 
 
-def test_what_one_member_draws_by_asking_again_and_again_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "ANSWER_BURST", 20_000.0)
     monkeypatch.setattr(membership, "ANSWER_RATE", 100.0)
     made = core()
@@ -128,7 +126,7 @@ def test_what_one_member_draws_by_asking_again_and_again_is_bounded(monkeypatch:
     assert drawn(TALKER, 500.0) > 0, "and so is who asked too much, later"
 
 
-def test_one_whose_daemon_was_down_is_compared_with_too_for_it_may_be_back_and_know_nobody() -> None:
+def test_a_member_whose_daemon_was_down_gets_repairs_too() -> None:
     made = core()
     others = frozenset(node.key for node in (TALKER, *OTHERS))
     made.handle(m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset(), others), 0.0)
@@ -225,7 +223,7 @@ def rumour(nodes: Sequence[Node], kind: type[Membership] = Membership) -> int:
     return gossip.said
 
 
-def test_what_is_new_is_pushed_on_to_those_beside_a_node_on_three_rings_and_to_nobody_else() -> None:
+def test_news_goes_only_to_the_neighbours_on_three_rings() -> None:
     made = core(known=TWENTY)
     near = made.ledger.roster.members.rings.neighbours(OWN.key)
     (pushed,) = spread(made, next(node for node in TWENTY if node.key == near[0]), TWENTY[-1].record(2))
@@ -260,7 +258,7 @@ def test_one_repair_in_four_is_with_somebody_who_is_thought_dead() -> None:
     assert dead <= set(found)
 
 
-def test_one_who_is_dead_is_tried_by_a_few_and_not_by_a_quarter_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_dead_member_is_tried_by_a_few_and_not_by_a_quarter_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "PRUNED_TRIED", 1)
     tried = targets(400, OTHERS[0]).count(OTHERS[0].key)
     assert 20 < tried < 55, "by each of eleven in one of eleven intervals"
@@ -329,7 +327,7 @@ def test_an_annex_is_pushed_on_at_once_kept_and_told() -> None:
     assert not [message for message in out if isinstance(message, m.MembersChanged)]
 
 
-def test_what_is_known_already_is_neither_pushed_on_nor_told_again() -> None:
+def test_a_known_annex_is_neither_spread_nor_announced_again() -> None:
     made = core()
     annex = TALKER.annex("offer", 2)
     spread(made, TALKER, annex)
@@ -361,7 +359,7 @@ def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
     assert second.annexes[OTHERS[0].key] is first.annexes[OTHERS[0].key]
 
 
-def test_what_an_annex_replaces_and_what_a_floor_voids_goes_from_the_disk() -> None:
+def test_replaced_and_voided_annexes_are_deleted_from_the_disk() -> None:
     made = core()
     first, second, third = TALKER.annex("a", 2), TALKER.annex("a", 3), TALKER.annex("b", 4)
     spread(made, TALKER, first, third)

@@ -43,7 +43,7 @@ def test_the_first_keeps_the_name_until_it_is_dead_and_has_it_again_when_it_is_b
     assert leads_to(everybody, 0) == [1, 2]
 
 
-def test_those_who_took_a_name_at_once_or_do_not_say_it_share_it() -> None:
+def test_members_share_a_name_if_no_record_orders_them() -> None:
     assert leads_to(members([{1}, {0}, {0, 1}])) == [0, 1]
     assert leads_to(members([set(), set()])) == [0, 1]
 

@@ -86,7 +86,7 @@ def test_a_guest_ends_with_its_certificate() -> None:
 
 
 @given(st.binary(max_size=4 + 13 * 10))
-def test_what_makes_no_sense_is_no_attendance(packed: bytes) -> None:
+def test_a_malformed_attendance_is_ignored(packed: bytes) -> None:
     found = read_attendance(packed)
     fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_NAMED
     assert (found is not None) == fits

@@ -6,26 +6,13 @@ from itertools import product
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
-from smeg.documents.endpoints import parse_endpoint
-from smeg.documents.tokens import Contact, read_token, write_token
+from tests.local.worlds import UntracedWorld, led_to
 
 HB = 1.0
 
 
-def led_to(host: Host, token: str) -> str:
-    """The same token, with this host as its only contact."""
-    read = read_token(token)
-    contacts = tuple(contact for contact in read.contacts if contact.curve == host.station.curve)
-    if not contacts:
-        (row,) = [row for row in host.dashboard.members("demo")["members"] if row["self"]]
-        contacts = (Contact(host.station.curve, tuple(parse_endpoint(place) for place in row["endpoints"])),)
-    written = write_token(read.name, read.admin.document, read.invite.document, read.seed, contacts)
-    return written.reveal().decode()
-
-
 def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that_an_admin_had_seen() -> None:
-    world = World(3, 4, heartbeat_interval=HB, repair_interval=2.0)
+    world = UntracedWorld(3, 4, heartbeat_interval=HB, repair_interval=2.0)
     world.start()
     admin, peer, first, second = world.hosts
     admin.ask("new-mesh", name="demo")
@@ -58,11 +45,11 @@ def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that
 
 
 @pytest.mark.parametrize(("seconds", "unconfirmed"), [(1300.0, set()), (300.0, {"host3"})])
-def test_who_was_confirmed_stays_even_if_no_admin_is_there_when_its_token_is_used_too_often(
+def test_a_confirmed_member_stays_without_an_admin_when_its_token_is_overdrawn(
     seconds: float, unconfirmed: set[str]
 ) -> None:
     """An admin confirms members that it has seen for ten minutes, and not all that it finds when it starts."""
-    world = World(5, 5, heartbeat_interval=10.0, repair_interval=20.0)
+    world = UntracedWorld(5, 5, heartbeat_interval=10.0, repair_interval=20.0)
     world.start()
     admin, peer, old, first, second = world.hosts
     admin.ask("new-mesh", name="demo")
@@ -89,7 +76,7 @@ def test_who_was_confirmed_stays_even_if_no_admin_is_there_when_its_token_is_use
 
 
 def test_an_evicted_host_takes_along_whom_it_let_in_by_its_own_token_and_others_on_demand() -> None:
-    world = World(4, 5, heartbeat_interval=HB, repair_interval=2.0)
+    world = UntracedWorld(4, 5, heartbeat_interval=HB, repair_interval=2.0)
     world.start()
     admin, host, guest, below, double = world.hosts
     admin.ask("new-mesh", name="demo")

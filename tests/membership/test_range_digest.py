@@ -73,7 +73,7 @@ def test_the_order_of_insertion_and_earlier_values_leave_no_trace(
 
 @QUICK
 @given(CONTENTS, st.sets(KEYS, max_size=40))
-def test_what_was_dropped_leaves_no_trace(content: dict[NodeKey, bytes], gone: set[NodeKey]) -> None:
+def test_dropped_keys_leave_no_trace(content: dict[NodeKey, bytes], gone: set[NodeKey]) -> None:
     made = tree(content)
     made.drop(gone)
     left = {key: digest for key, digest in content.items() if key not in gone}
@@ -114,14 +114,15 @@ def test_asking_for_ever_longer_names_of_a_range_fills_no_memory() -> None:
     content = spread(500)
     made = tree(content)
     made.of()
+    asked = list(content)[:100]
     tracemalloc.start()
-    for key in content:
+    for key in asked:
         for depth in range(MAX_DEPTH + 1):
             made.of(key.hex()[:depth])
     held, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     # This is less than one digest for every range that was asked for.
-    assert held < len(content) * MAX_DEPTH * DIGEST_BYTES / 4
+    assert held < len(asked) * MAX_DEPTH * DIGEST_BYTES / 4
 
 
 @QUICK

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from functools import cache
 
 import pytest
 from hypothesis import given
@@ -103,11 +104,18 @@ def test_equal_replicas_say_one_word() -> None:
 # Costs.
 
 
+@cache
+def _first_records(size: int) -> Ledger:
+    made = Ledger(MESH.id, VERIFIER)
+    made.take((raw for node in MANY[:size] for raw in node.documents(1)), WALL)
+    return made
+
+
 def replica(size: int, newer: int = 0) -> Ledger:
     """The ledger of a node that knows so many nodes, some of them by a newer record."""
-    made = Ledger(MESH.id, VERIFIER)
-    for number, node in enumerate(MANY[:size]):
-        made.take(node.documents(2 if newer and number % (size // newer) == 0 else 1), WALL)
+    made = _first_records(size).fork()
+    if newer:
+        made.take((node.record(2).raw for node in MANY[: size : size // newer]), WALL)
     return made
 
 
@@ -120,7 +128,7 @@ def conversation(size: int, differ: int) -> tuple[int, int, int]:
     return cost
 
 
-def test_what_it_costs_follows_what_differs_and_not_the_size_of_the_mesh() -> None:
+def test_the_cost_of_a_repair_follows_the_difference_and_not_the_size_of_the_mesh() -> None:
     said, _, messages = conversation(600, 1)
     assert said < 2 * conversation(60, 1)[0], "one level of ranges more"
     assert messages <= 7
@@ -163,7 +171,7 @@ def test_a_malformed_listing_is_refused(items: list[bytes]) -> None:
         knowing({1: 1}).repair.answer(Word.LISTING, items)
 
 
-def test_who_has_nothing_in_a_range_is_sent_all_of_it_unasked() -> None:
+def test_an_empty_range_is_filled_without_a_request() -> None:
     ledger = knowing({1: 1, 2: 1})
     answers = ledger.repair.answer(Word.PARTS, [b"", EMPTY * FAN_OUT])
     assert answers == ledger.repair.documents(ledger.replica.digest)
@@ -217,7 +225,7 @@ def test_one_lost_annex_of_many_is_found_and_comes_alone() -> None:
         assert said < 3000
 
 
-def test_who_knows_nothing_hears_of_annexes_after_everything_else() -> None:
+def test_an_empty_replica_gets_annexes_after_everything_else() -> None:
     told = [
         raw
         for payload in saying({0: 1, 1: 1}, {(0, 1, 2), (1, 1, 2)}).repair.everything()
@@ -237,7 +245,7 @@ def test_a_malformed_list_of_annexes_is_refused(word: Word, items: list[bytes]) 
         knowing({1: 1}).repair.answer(word, items)
 
 
-def test_who_says_it_holds_annexes_that_nobody_else_does_is_asked_once_and_answered_finitely() -> None:
+def test_a_claim_of_unknown_annexes_causes_one_request_and_a_finite_answer() -> None:
     ledger = saying({1: 1}, {(1, 1, 2)})
     answers = ledger.repair.answer(Word.HELD, [NODES[1].key, bytes(8 * 5)])
     assert [unpack(answer)[0] for answer in answers] == [Word.DOCUMENTS, Word.LACK]

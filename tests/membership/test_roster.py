@@ -194,7 +194,7 @@ def test_an_overdrawn_invite_quarantines_all_its_users_and_one_evict_frees_the_r
         assert set(desk.members) == {FOUNDER.key, SECOND.key, users[0].key, users[2].key}
 
 
-def test_who_is_cut_off_and_comes_back_is_not_worked_out_anew() -> None:
+def test_a_node_that_is_cut_off_and_comes_back_is_not_computed_again() -> None:
     """In a large mesh, an overdrawn invitation may change the state of thousands of members at once."""
     invite = MESH.invite("one", uses=1)
     first, second = (MESH.joined(name, invite, FOUNDER) for name in ("first", "second"))
@@ -206,7 +206,7 @@ def test_who_is_cut_off_and_comes_back_is_not_worked_out_anew() -> None:
     assert desk.members[first.key] is known
 
 
-def test_whose_certificate_was_renewed_stays_when_others_use_its_invitation_too_often() -> None:
+def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
     invite = MESH.invite("two", uses=2)
     old, early, late = (MESH.joined(name, invite, by) for name, by in (("o", FOUNDER), ("e", FOUNDER), ("l", SECOND)))
     confirmed = MESH.renewed(old), MESH.renewed(early)
@@ -238,7 +238,7 @@ def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial()
     assert desk.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
 
 
-def test_what_an_evicted_peer_countersigned_is_orphaned_but_for_whom_the_evict_keeps() -> None:
+def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() -> None:
     invite = MESH.invite("many", uses=9)
     peer = MESH.joined("peer", invite, FOUNDER)
     kept, smuggled = MESH.joined("kept", invite, peer), MESH.joined("smuggled", invite, peer)
@@ -267,7 +267,7 @@ def test_an_evicted_peer_lets_nobody_in_by_way_of_a_straw_man(between_is_known: 
     assert set(desk.members) == {FOUNDER.key}
 
 
-def test_who_comes_by_an_ended_invitation_is_out_whoever_let_it_in() -> None:
+def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None:
     """On the other side of a partition, nobody knows yet that the token has ended."""
     invite = MESH.invite("many", uses=9)
     evicted, honest = MESH.joined("evicted", invite, FOUNDER), MESH.joined("honest", invite, FOUNDER)
@@ -330,7 +330,7 @@ def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_ke
         assert set(desk.members) == {FOUNDER.key, honest.key}
 
 
-def test_who_is_gone_has_left_or_was_evicted() -> None:
+def test_gone_members_are_reported_as_left_or_evicted() -> None:
     leaver, evicted = MESH.founder("leaver"), MESH.founder("evicted")
     desk = desk_with(FOUNDER, leaver, evicted)
     before = desk.members
@@ -353,14 +353,14 @@ def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> Non
     assert {old.key, twin.key} <= set(desk_with(FOUNDER, SECOND, twin, old).members)
 
 
-def test_what_an_evicted_founder_countersigned_is_orphaned_though_no_invite_ends() -> None:
+def test_the_nodes_that_an_evicted_founder_admitted_are_orphaned_though_no_invite_ends() -> None:
     guest = MESH.joined("guest", MESH.invite("of a founder"), SECOND)
     desk = desk_with(FOUNDER, SECOND, guest)
     desk.take([MESH.evict(SECOND).raw])
     assert set(desk.members) == {FOUNDER.key}
 
 
-def test_who_is_out_is_told_enough_to_see_it_and_a_member_or_another_nothing() -> None:
+def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     deputy, token, other = MESH.deputy("deputy", 2), MESH.invite("many", uses=9), MESH.invite("other", uses=9)
     host, fellow = (MESH.joined(name, token, FOUNDER) for name in ("host", "fellow"))
     guest = MESH.joined("guest", other, host)
@@ -382,7 +382,7 @@ def test_who_is_out_is_told_enough_to_see_it_and_a_member_or_another_nothing() -
         assert node.key not in own.members
 
 
-def test_what_a_peer_countersigned_under_a_newer_certificate_stands() -> None:
+def test_a_countersignature_under_a_newer_certificate_stays_valid() -> None:
     invite = MESH.invite("many", uses=9)
     first, again = MESH.joined("peer", MESH.invite("first"), FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2)
     guest = MESH.joined("guest", invite, again)
@@ -430,7 +430,7 @@ def test_one_members_update_does_not_judge_everybody_again() -> None:
     assert judged == [crowd[7].key]
 
 
-def test_who_expires_goes_at_its_time_and_not_before() -> None:
+def test_a_member_expires_at_its_time_and_not_before() -> None:
     node = MESH.founder("short", given=grant(expires=WALL + 100))
     desk = desk_with(FOUNDER, node)
     assert desk.roster.next_expiry == WALL + 100

@@ -69,7 +69,7 @@ def test_a_member_of_one_mesh_is_a_stranger_in_another(channel: Channel) -> None
 
 
 @pytest.mark.parametrize("channel", Channel)
-def test_whom_we_dialled_may_answer_in_that_mesh_and_claim_nothing(channel: Channel) -> None:
+def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> None:
     made = board()
     made.dialled(m.Dial(HOME.id, STRANGER, PLACE))
     assert passes(made, STRANGER, HOME.id, channel) == (channel in (Channel.JOIN, *FROM_THE_DIALLED))
@@ -89,7 +89,7 @@ def test_the_sender_is_whose_key_was_proven() -> None:
     assert board().receive(STRANGER, HOME.id, b"J", b"").sender is None
 
 
-def test_who_is_evicted_is_a_stranger_from_then_on() -> None:
+def test_an_evicted_node_is_a_stranger() -> None:
     made = board()
     made.members_changed(changed(HOME, [FOUNDER]))
     assert not passes(made, curve(CLIENT), HOME.id, Channel.MEMBERSHIP)

@@ -1,15 +1,20 @@
-"""A node that knows no member introduces itself to its contacts: to a few at a time, and to all of them in the end."""
+"""Contacts are saved rarely. A node that knows no member introduces itself to them, a few at a time."""
 
 from __future__ import annotations
+
+from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import read_record
+from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.tokens import Contact
-from smeg.local.contacts import AGAIN, Introduction
+from smeg.local.contacts import AGAIN, CONTACTS_AFTER, CONTACTS_EVERY, Introduction, StoredContacts
+from smeg.local.neighbours import Neighbours
+from smeg.local.saving import Saving
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -63,7 +68,7 @@ def test_one_is_asked_then_two_then_four_and_none_twice_before_all_were(own: byt
     assert len(set(said)) == count
 
 
-def test_who_was_just_let_in_asks_first_who_did_it_and_others_spread() -> None:
+def test_a_joiner_first_asks_the_peer_that_admitted_it_and_other_nodes_spread() -> None:
     def first(own: bytes, just_joined: bool) -> bytes:
         introduction = Introduction(NodeKey(own))
         introduction.begin(10.0, just_joined)
@@ -84,7 +89,7 @@ def over(introduction: Introduction) -> bool:
     return next_at(introduction) is None
 
 
-def test_who_knows_half_of_its_contacts_asks_nobody_more() -> None:
+def test_introductions_stop_once_half_of_the_contacts_are_known() -> None:
     introduction = begun(just_joined=False)
     introduction.members_changed(known(3), CONTACTS)
     assert not over(introduction)
@@ -92,16 +97,58 @@ def test_who_knows_half_of_its_contacts_asks_nobody_more() -> None:
     assert over(introduction)
 
 
-def test_who_was_let_in_asks_nobody_more_as_soon_as_anybody_is_known() -> None:
+def test_a_joiner_stops_its_introductions_once_any_member_is_known() -> None:
     introduction = begun(just_joined=True)
     introduction.members_changed(known(1), CONTACTS)
     assert over(introduction)
 
 
-def test_who_knows_few_of_its_contacts_asks_each_of_them_at_most_once_more() -> None:
+def test_a_node_that_knows_few_contacts_asks_each_at_most_once_more() -> None:
     introduction = begun(just_joined=False)
     for _ in range(4):
         introduction.members_changed(known(1), CONTACTS)
         asked(introduction, CONTACTS, 1)
     introduction.members_changed(known(1), CONTACTS)
     assert over(introduction)
+
+
+def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_differ() -> None:
+    desk = Desk(MESH.id)
+    for node in (OWN, OTHERS[0]):
+        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw])
+    neighbours, saving = Neighbours(OWN.key), Saving(stored(()))
+    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
+    contacts = StoredContacts(neighbours, saving)
+    contacts.members_changed(0.0)
+    assert contacts.refresh(Schedule(CONTACTS_AFTER - 0.1), active=True) == []
+    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=False) == [], "not before the node takes part"
+    (written,) = contacts.refresh(Schedule(2 * CONTACTS_AFTER), active=True)
+    assert isinstance(written, m.SaveMesh)
+    assert [contact.curve for contact in written.mesh.contacts] == [desk.members[OTHERS[0].key].standing.curve]
+    contacts.members_changed(2 * CONTACTS_AFTER)
+    later = Schedule(2 * CONTACTS_AFTER)
+    assert contacts.refresh(later, active=True) == []
+    assert later.deadline == 2 * CONTACTS_AFTER + CONTACTS_EVERY
+    assert contacts.refresh(Schedule(2 * CONTACTS_AFTER + CONTACTS_EVERY), active=True) == []
+
+
+def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() -> None:
+    typed, inner = Endpoint("home.example.net", 51820), Endpoint("10.0.0.5", 51800)
+    desk = Desk(MESH.id)
+    for node in (OWN, OTHERS[0]):
+        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
+    curve = desk.members[OTHERS[0].key].standing.curve
+    neighbours, saving = Neighbours(OWN.key), Saving(stored(()))
+    contacts = StoredContacts(neighbours, saving)
+    told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
+    assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})
+    assert isinstance(saved, m.SaveMesh)
+    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
+    contacts.members_changed(0.0)
+    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=True) == [], "nothing has changed"
+    assert saving.stored.contacts == (Contact(curve, (inner,), typed),)
+    # An inner address that the member publishes need not be stored, and may belong to another host tomorrow.
+    contacts.add(Contact(curve, (inner,), replace(inner, port=51820)), 10.0)
+    contacts.members_changed(10.0)
+    told, saved = contacts.refresh(Schedule(CONTACTS_EVERY + CONTACTS_AFTER), active=True)
+    assert told == m.MembersFoundAt(MESH.id, 3, {})

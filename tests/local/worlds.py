@@ -1,0 +1,54 @@
+"""Simulated meshes for the tests of membership, and what these tests ask their hosts."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from scenarios.simulated.simulation import Host, World
+from smeg.documents.endpoints import parse_endpoint
+from smeg.documents.tokens import Contact, read_token, write_token
+
+DAY = 24 * 3600
+
+
+class UntracedWorld(World):
+    """Keeps no trace of messages. No test here reads it, and it takes a third of the time."""
+
+    def __init__(self, seed: int, hosts: int, **settings: Any) -> None:
+        super().__init__(seed, hosts, **settings)
+        self.runtime.tracing = False
+
+
+def formed_mesh(count: int, repair_interval: float = 60.0) -> World:
+    """A mesh with slow heartbeats, in which all hosts know each other."""
+    world = UntracedWorld(11, count, heartbeat_interval=10.0, repair_interval=repair_interval)
+    world.start()
+    world.form()
+    assert world.run(120.0, lambda: all(len(host.members("demo")) == count for host in world.hosts))
+    return world
+
+
+def days_pass(world: World, days: float) -> None:
+    for host in world.hosts:
+        host.runtime.wall_error += days * DAY
+
+
+def days_left(host: Host) -> set[int]:
+    """The days until the certificates of the members end, as this host sees them."""
+    now = host.runtime.wall()
+    return {(row["expires"] - now) // DAY for row in host.dashboard.members("demo")["members"]}
+
+
+def codes(host: Host) -> set[str]:
+    return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
+
+
+def led_to(host: Host, token: str) -> str:
+    """The same token, with this host as its only contact."""
+    read = read_token(token)
+    contacts = tuple(contact for contact in read.contacts if contact.curve == host.station.curve)
+    if not contacts:
+        (row,) = [row for row in host.dashboard.members("demo")["members"] if row["self"]]
+        contacts = (Contact(host.station.curve, tuple(parse_endpoint(each) for each in row["endpoints"])),)
+    written = write_token(read.name, read.admin.document, read.invite.document, read.seed, contacts)
+    return written.reveal().decode()
