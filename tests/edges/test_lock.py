@@ -26,6 +26,17 @@ print("held", flush=True)
 sys.stdin.readline()
 """
 
+EXITING = (
+    HOLD
+    + """
+import os
+for descriptor in range(3, 10):
+    if os.path.exists(f"/proc/self/fd/{descriptor}"):
+        os.set_inheritable(descriptor, True)
+os.execvp("cat", ["cat"])
+"""
+)
+"""A holder that loses its command line before its lock, as every process does for a moment when it exits."""
 CONTEND = """
 import os, sys
 from pathlib import Path
@@ -155,8 +166,9 @@ def test_only_a_holder_that_removes_what_was_left_is_waited_for_to_its_end(tmp_p
         assert daemon.poll() is None
         refusal(tmp_path)
         daemon.communicate("end\n")
-    with start(HOLD, tmp_path, "--clean-up") as removes:
+    with start(EXITING, tmp_path, "--clean-up") as removes:
         assert removes.stdout.readline() == "held\n"
+        Timer(0.25, print, ["exit"], {"file": removes.stdin, "flush": True}).start()
         Timer(0.5, removes.stdin.close).start()
         await_end(tmp_path, 0.0, 60.0)
         StateLock(tmp_path).close()

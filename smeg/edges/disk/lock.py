@@ -28,15 +28,30 @@ def await_end(folder: Path, seconds: float, while_removing: float = 0.0) -> None
     `seconds` or, if the holder only removes what an earlier daemon has left, `while_removing`: such a removal ends by
     itself."""
     path, began = folder / "lock", time.monotonic()
-    while _is_held(path) and time.monotonic() < began + (while_removing if _holder_cleans_up(path) else seconds):
+    cleaning_up = None
+    while _is_held(path):
+        pid = _holder(path)
+        # A process that exits loses its command line before its lock. So the holder is recognized by its pid.
+        if _cleans_up(pid):
+            cleaning_up = pid
+        if time.monotonic() >= began + (while_removing if pid == cleaning_up else seconds):
+            return
         time.sleep(_POLL_INTERVAL)
 
 
-def _holder_cleans_up(path: Path) -> bool:
-    """Whether the holder was started by `smeg-node --clean-up`."""
+def _holder(path: Path) -> str:
+    """The pid in a lock file. Empty if it cannot be read."""
     try:
-        return b"--clean-up" in Path("/proc", path.read_text().strip(), "cmdline").read_bytes().split(b"\0")
+        return path.read_text().strip()
     except (OSError, ValueError):
+        return ""
+
+
+def _cleans_up(pid: str) -> bool:
+    """Whether a process was started by `smeg-node --clean-up`."""
+    try:
+        return pid.isdecimal() and b"--clean-up" in Path("/proc", pid, "cmdline").read_bytes().split(b"\0")
+    except OSError:
         return False
 
 
