@@ -157,7 +157,7 @@ class Standing:
 
     @property
     def entrance(self) -> bytes | None:
-        """Hash of the invite that the node has used."""
+        """Hash of the invite with which the node has joined. Unlike `invite`, it stays after a renewal."""
         return self.invite or self.original_invite
 
     def with_ancestors(self) -> Iterator[Standing]:

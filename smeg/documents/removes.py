@@ -296,7 +296,7 @@ def history_list_key(by: bytes, part: int) -> NodeKey:
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
     """The key under which an admin change is kept. There is one for each pair of admins, so no admin can replace what
-    another has said."""
+    another has signed."""
     return _key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 

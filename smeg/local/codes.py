@@ -30,7 +30,7 @@ MOST = 64
 """The most codes that can be valid at a time."""
 NUMBERS = 999
 """The highest number of a code."""
-_CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<place>\S+)")
+_CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
 _ANY = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
 _AROUND = " \t\r\n\"'`<>(),;."
 """Characters that may surround a code in a message, or follow it at the end of a sentence."""
@@ -52,8 +52,8 @@ class Code:
         return (self.place,) if self.inner is None else (self.place, self.inner)
 
     def __str__(self) -> str:
-        places = (place.host if place.port == DEFAULT_PORT else str(place) for place in self.places)
-        return f"{self.number}-{self.words}@{','.join(places)}"
+        texts = (endpoint.host if endpoint.port == DEFAULT_PORT else str(endpoint) for endpoint in self.places)
+        return f"{self.number}-{self.words}@{','.join(texts)}"
 
 
 def is_code(text: str) -> bool:
@@ -72,10 +72,10 @@ def parse_code(text: str) -> Code:
             near = get_close_matches(word, words, 1)
             meant = f" (did you mean {near[0]}?)" if near else ""
             raise LocalError("code-unreadable", f"{word!r} is not a word of a code{meant}", _HINT)
-    place, *inner = map(_parse_address, found["place"].split(","))
+    endpoint, *inner = map(_parse_address, found["addresses"].split(","))
     if len(inner) > 1:
         raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
-    return Code(int(found["number"]), f"{found['first']}-{found['second']}", place, *inner)
+    return Code(int(found["number"]), f"{found['first']}-{found['second']}", endpoint, *inner)
 
 
 def _bare(text: str) -> str:
@@ -151,19 +151,21 @@ class Offers:
         return min((offer.ends for offer in self._offers.values()), default=None)
 
 
-def inner_place(endpoints: list[Endpoint], place: Endpoint) -> Endpoint | None:
-    """If a machine publishes its router's address as `place`: its own address in the network behind that router."""
-    if is_private(place.host):
+def inner_place(endpoints: list[Endpoint], endpoint: Endpoint) -> Endpoint | None:
+    """If a machine publishes its router's address as `endpoint`: its own address in the network behind that router."""
+    if is_private(endpoint.host):
         return None
     inner = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
-    return next((each for each in inner if (":" in each.host) == (":" in place.host)), None)
+    return next((each for each in inner if (":" in each.host) == (":" in endpoint.host)), None)
 
 
 def best_place(endpoints: list[Endpoint]) -> Endpoint | None:
     """The address of a machine that is easiest to type: a DNS name, else IPv4, else IPv6."""
     usable = [each for each in endpoints if is_dialable(each.host)]
 
-    def typing_effort(place: Endpoint) -> int:
-        return 2 if ":" in place.host else 1 if re.fullmatch(r"[0-9.]+", place.host) else 0
+    def typing_effort(endpoint: Endpoint) -> int:
+        if ":" in endpoint.host:
+            return 2
+        return 1 if re.fullmatch(r"[0-9.]+", endpoint.host) else 0
 
     return min(usable, key=typing_effort, default=None)

@@ -23,8 +23,8 @@ from smeg.membership.roster import Verdict
 
 ALARM = "token-overdrawn"
 CONFIRM_AFTER = 590.0
-"""seconds for which a node has to be a member before it is confirmed.
-The check takes place every ten minutes, and sooner after a start."""
+"""seconds for which a node has to be a member before it is confirmed. It is a little less than the usual time
+between two regular checks."""
 
 
 class Confirming:
@@ -85,6 +85,5 @@ class Confirming:
         remaining = {node for node in self._directory.everybody() if node[:PREFIX_BYTES] in before}
         chosen = sorted(nodes | remaining)[:MAX_ADMITTED]
         serial = max(self._authority.wall(), known.serial + 1 if known is not None else 0)
-        return admin.document.raw, seal_confirmation(
-            self._authority.mesh, admin.document, seed, part, serial, chosen
-        ).raw
+        document = seal_confirmation(self._authority.mesh, admin.document, seed, part, serial, chosen)
+        return admin.document.raw, document.raw

@@ -88,20 +88,17 @@ class Renewing:
                 self._pending[certificate.key] = certificate
 
     def update(self, message: m.AnnexesChanged) -> None:
-        bodies = {
-            node: annexes[KEY_REQUEST].body for node, annexes in message.annexes.items() if KEY_REQUEST in annexes
-        }
-        bodies = {node: body for node, body in bodies.items() if body}
+        requests = (each[KEY_REQUEST] for each in message.annexes.values() if KEY_REQUEST in each)
+        bodies = {request.node: request.body for request in requests if request.body}
         if bodies != self._key_requests:
             self._key_requests, self._check_at = bodies, 0.0
 
     def signer_name(self) -> str:
         """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
-        holders, everybody = self._admins.holders(), self._directory.everybody()
-        found = everybody.get(
-            self._directory.own if self._directory.own in holders else self._admins.first_up() or self._directory.own
-        )
-        if found is None or (found.key == self._directory.own and found.key not in holders):
+        own, holders, everybody = self._directory.own, self._admins.holders(), self._directory.everybody()
+        signer = own if own in holders else self._admins.first_up()
+        found = everybody.get(signer) if signer is not None else None
+        if found is None:
             names = ", ".join(everybody[node].record.name for node in holders if node in everybody)
             hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
             raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)

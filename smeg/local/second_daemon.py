@@ -16,9 +16,9 @@ CODE = "second-daemon"
 FIRST = 1.0
 LONGEST = 32.0
 """seconds for which nothing is published after a conflict. The time doubles with each, up to the longest."""
-CALM = 600.0
+ALARM_LASTS = 600.0
 """seconds without a conflict after which the problem counts as over."""
-SETTLED = 60.0
+STARTUP_GRACE = 60.0
 """seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
 earlier documents."""
 
@@ -30,7 +30,7 @@ class SecondDaemon:
         self._mesh = mesh
         self._name = name
         self._startup_ends_at: float | None = None
-        self._backoff = Backoff(None, FIRST, LONGEST, CALM)
+        self._backoff = Backoff(None, FIRST, LONGEST, ALARM_LASTS)
         self._last_conflict_at: float | None = None
         """When others last knew a document that this daemon had not written; None if the problem is over."""
         self._reported = False
@@ -39,7 +39,7 @@ class SecondDaemon:
 
     def begin(self, now: float) -> None:
         """This node publishes its own documents from now on."""
-        self._startup_ends_at = now + SETTLED
+        self._startup_ends_at = now + STARTUP_GRACE
 
     def is_past_startup(self, now: float) -> bool:
         """Whether this node has run for so long that a newer document of it must come from another daemon."""
@@ -53,7 +53,7 @@ class SecondDaemon:
         """Report the problem once, and report when it is over."""
         if self._last_conflict_at is None:
             return []
-        if schedule.is_due(self._last_conflict_at + CALM):
+        if schedule.is_due(self._last_conflict_at + ALARM_LASTS):
             was_reported, self._last_conflict_at, self._reported = self._reported, None, False
             return [m.AlarmOver(self._mesh, CODE)] if was_reported else []
         if self._reported or not self.is_past_startup(self._last_conflict_at):

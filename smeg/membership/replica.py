@@ -242,7 +242,7 @@ class Replica:
             self._stale[node] = None
 
     def drop(self, record: Record) -> list[bytes]:
-        """Forget everything that a node has said of itself. Returns the hashes of its record and its leave."""
+        """Forget everything that a node has published. Returns the hashes of its record and its leave."""
         self.forget(record.node)
         self.records = self.records.delete(record.node)
         leave = self.leaves.get(record.node)

@@ -65,6 +65,7 @@ class Roster:
         self._uses: Map[bytes, int] = Map()
         """By invite, the number of users that count."""
         self._overdrawn_before: frozenset[bytes] = frozenset()
+        """The invites that were overdrawn when their users were last judged."""
         self._claims = KeyClaims()
         self._expired: frozenset[NodeKey] = frozenset()
         self._overdue: frozenset[NodeKey] = frozenset()

@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.record import OwnRecordWriter
-from smeg.local.second_daemon import CALM, CODE, LONGEST, SETTLED, SecondDaemon
+from smeg.local.second_daemon import ALARM_LASTS, CODE, LONGEST, STARTUP_GRACE, SecondDaemon
 from smeg.schedule import Schedule
 from tests.builders import QUICK, Desk, MadeMesh
 
@@ -28,21 +28,21 @@ def codes(second: SecondDaemon, now: float) -> list[str]:
 def test_a_contradiction_is_told_when_the_daemon_has_run_for_a_while() -> None:
     second = SecondDaemon(MESH.id, "demo")
     second.begin(0.0)
-    for at in (1.0, 2.0, SETTLED - 1.0):
+    for at in (1.0, 2.0, STARTUP_GRACE - 1.0):
         second.note_conflict(at)
         assert codes(second, at) == [], "whose state was restored finds its own words"
-    assert codes(second, SETTLED + 1.0) == [], "time alone makes it no worse"
-    second.note_conflict(SETTLED + 2.0)
-    assert codes(second, SETTLED + 2.0) == [CODE]
-    assert codes(second, SETTLED + 3.0) == [], "once"
+    assert codes(second, STARTUP_GRACE + 1.0) == [], "time alone makes it no worse"
+    second.note_conflict(STARTUP_GRACE + 2.0)
+    assert codes(second, STARTUP_GRACE + 2.0) == [CODE]
+    assert codes(second, STARTUP_GRACE + 3.0) == [], "once"
 
 
 def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
     second = SecondDaemon(MESH.id, "demo")
     second.begin(0.0)
-    second.note_conflict(SETTLED)
-    assert codes(second, SETTLED) == [CODE]
-    schedule, at = Schedule(SETTLED), SETTLED + CALM
+    second.note_conflict(STARTUP_GRACE)
+    assert codes(second, STARTUP_GRACE) == [CODE]
+    schedule, at = Schedule(STARTUP_GRACE), STARTUP_GRACE + ALARM_LASTS
     second.alarms(schedule)
     assert schedule.deadline == at
     assert codes(second, at - 1.0) == []

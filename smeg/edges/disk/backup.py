@@ -2,7 +2,7 @@
 
 The archive is a tar file with the keys, the description of each mesh, and the database. It is not encrypted here.
 
-To restore it, all files are first written to a folder beside their places (`STAGED`). Then this folder is renamed to
+To restore it, all files are first written to a staging folder (`STAGED`). Then this folder is renamed to
 `READY`, and the files are moved from there. So after a crash `finish` does the rest, or there is nothing to do.
 """
 
@@ -106,7 +106,7 @@ def put_back(folder: Path, archive: bytes) -> tuple[str, ...]:
 
 
 def finish(folder: Path) -> None:
-    """Move restored files to their places, if there are any. Raises `LocalError` (`store-failed`)."""
+    """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
     ready = folder / READY
     with system_calls(f"restore the state in {folder}"):
         _remove(folder / STAGED)
