@@ -151,12 +151,12 @@ class Offers:
         return min((offer.ends for offer in self._offers.values()), default=None)
 
 
-def inner_place(endpoints: list[Endpoint], endpoint: Endpoint) -> Endpoint | None:
-    """If a machine publishes its router's address as `endpoint`: its own address in the network behind that router."""
-    if is_private(endpoint.host):
+def inner_place(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | None:
+    """If a machine publishes its router's address: its own address in the network behind that router."""
+    if is_private(published.host):
         return None
     inner = [each for each in endpoints if is_dialable(each.host) and is_private(each.host)]
-    return next((each for each in inner if (":" in each.host) == (":" in endpoint.host)), None)
+    return next((each for each in inner if (":" in each.host) == (":" in published.host)), None)
 
 
 def best_place(endpoints: list[Endpoint]) -> Endpoint | None:

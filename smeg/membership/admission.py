@@ -164,7 +164,7 @@ class Admission:
             raise Ended(leave, "old-serial", "this certificate is older than one that has ended", "join again")
 
 
-def refusal(error: RemoteError) -> list[bytes]:
+def refusal_payloads(error: RemoteError) -> list[bytes]:
     """The payloads for a node that was refused. From the document that ended an earlier membership, the node sees which
     serial number its certificate needs."""
     problem = error.problem

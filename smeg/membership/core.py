@@ -26,7 +26,7 @@ from smeg.documents.records import Standing
 from smeg.documents.removes import Eviction
 from smeg.errors import RemoteError
 from smeg.membership import clocks, history
-from smeg.membership.admission import Admission, refusal
+from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.intake import DOUBLE_COUNTER, Taken
 from smeg.membership.introductions import (
     MAX_INTRODUCTION_ITEMS,
@@ -271,7 +271,7 @@ class Membership:
             standing = self._admission.admit(items, message.curve)
         except RemoteError as error:
             self.ledger.intake.refused[error.problem.code] += 1
-            return self._send_to_curve(message.curve, m.Channel.WELCOME, refusal(error))
+            return self._send_to_curve(message.curve, m.Channel.WELCOME, refusal_payloads(error))
         self._learned += self._chain.lineage(standing.credential)
         return self._send_to_curve(message.curve, m.Channel.WELCOME, self._admission.welcome(standing))
 
