@@ -15,6 +15,7 @@ from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.model.forwarding import NOTHING
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
+from smeg.schedule import Schedule
 
 TRY_AGAIN = 5.0
 """seconds from a failure until the next attempt."""
@@ -62,11 +63,9 @@ class FormerInterface:
         if first:
             self._due = now + HAND_OVER
 
-    def next_deadline(self) -> float | None:
-        return self._due
-
-    def tick(self, now: float) -> None:
-        if self._due is not None and now >= self._due:
+    def tick(self, schedule: Schedule) -> None:
+        if schedule.is_due(self._due):
+            now = schedule.now
             self._due, self._leads = self._calm_at if now < self._calm_at else None, False
             self._settle(now)
 

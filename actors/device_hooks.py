@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from smeg.edges.system.hook_run import HookRun
 from smeg.errors import Problem
 from smeg.model.hooks import Hook, Hooks
+from smeg.schedule import Schedule
 
 LOOK_EVERY = 0.1
 """seconds between two looks at a running command."""
@@ -60,13 +61,16 @@ class DeviceHooks:
         self._look_at = now
         return True
 
-    def next_deadline(self) -> float | None:
-        return self._look_at if self._run is not None else None
+    @property
+    def is_running(self) -> bool:
+        return self._run is not None
 
-    def look(self, now: float) -> Hook | None:
+    def look(self, schedule: Schedule) -> Hook | None:
         """The hook that has just ended, if any."""
-        if self._run is None or not self._run.look(now):
-            self._look_at = now + LOOK_EVERY
+        if self._run is None or not schedule.is_due(self._look_at):
+            return None
+        if not self._run.look(schedule.now):
+            self._look_at = schedule.now + LOOK_EVERY
             return None
         run, self._run = self._run, None
         self._failed.pop(run.hook, None)

@@ -9,6 +9,7 @@ from actors.descriptors import Watch
 from actors.interface import Interface
 from smeg.errors import Problem
 from smeg.model.forwarding import Mode, Need, Setting, ensure
+from smeg.schedule import Schedule
 
 LOOK_SOON = 0.5
 """Seconds from a change that the kernel reports until it is looked at, because more changes may follow."""
@@ -20,45 +21,40 @@ something all the time."""
 class DeviceHost:
     """`watch` sets the descriptors for which the actor waits. Times are monotonic seconds, as `clock` gives them."""
 
-    def __init__(self, interface: Interface, name: str, watch: Watch, clock: Callable[[], float]) -> None:
+    def __init__(self, interface: Interface, watch: Watch, clock: Callable[[], float]) -> None:
         self._interface = interface
-        self._name = name
         self._watch = watch
         self._clock = clock
         self._rests_until = 0.0
-        self._watches = False
         self._closed = False
         self.problems: tuple[Problem, ...] = ()
         """The problems that keep this host from forwarding packets for others."""
-        self.look_at: float | None = None
+        self._check_at: float | None = None
         """When to look at the changes of other programs. None if there are none."""
 
     def listen(self) -> None:
         """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
-        descriptors = self._interface.descriptors if not self._closed else ()
-        if descriptors or self._watches:
-            self._watch(descriptors)
-        self._watches = bool(descriptors)
+        self._watch(self._interface.descriptors if not self._closed else ())
 
     def hear(self, now: float) -> bool:
         """Whether another program has changed something. If so, a look follows soon."""
         heard = self._interface.heard()
-        if heard and self.look_at is None:
-            self.look_at = max(now + LOOK_SOON, self._rests_until)
+        if heard and self._check_at is None:
+            self._check_at = max(now + LOOK_SOON, self._rests_until)
         return heard
 
-    def is_due(self, now: float) -> bool:
-        """Whether a look is due now. If so, the caller has to do it."""
-        due = self.look_at is not None and now >= self.look_at
+    def is_due(self, schedule: Schedule) -> bool:
+        """Whether the caller has to check the host now."""
+        due = schedule.is_due(self._check_at)
         if due:
-            self.look_at = None
+            self._check_at = None
         return due
 
     def pass_on(self, need: Need, mode: Mode, opens_filters: bool) -> Setting | None:
         """Forward packets for others as far as that is allowed. Returns the setting that was turned on for it."""
         if self._interface.backend is None:
             return None
-        setting, problems = ensure(self._interface.backend, mode, need, self._name)
+        setting, problems = ensure(self._interface.backend, mode, need, self._interface.name)
         began = self._clock()
         self.problems = (*problems, *self._interface.let_pass(need, opens_filters))
         ended = self._clock()

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
+from math import inf
 
 from actors.device_target import Target, Underlay
 from actors.interface import Interface
@@ -15,6 +16,7 @@ from smeg.device.path_size import SMALL
 from smeg.device.route_sizes import route_sizes
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Table
+from smeg.schedule import Schedule
 
 ASKED = 0
 """The number of an echo request that only tests whether a host is up."""
@@ -23,16 +25,16 @@ ANSWER = 0.2
 
 
 class Measuring:
-    def __init__(self, mesh: str, name: str, interface: Interface, target: Target, underlay: Underlay) -> None:
-        self._name = name
+    def __init__(self, interface: Interface, target: Target, underlay: Underlay) -> None:
+        self._name = interface.name
         self._interface = interface
         self._target = target
         self._underlay = underlay
         self._paths = MeasuredPaths()
         self._sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The packet sizes that the interface was told last. None if it may still have those of an earlier daemon."""
-        self._told = m.PathsMeasured(mesh, 0, {})
-        self._answers_at: float | None = None
+        self._told = m.PathsMeasured(target.view.mesh, 0, {})
+        self._answers_at = inf
         """When to look for the answer of a host."""
 
     def opened(self) -> None:
@@ -57,13 +59,12 @@ class Measuring:
             self._underlay.echo(self._name, member.address, ASKED, SMALL)
             self._answers_at = now + ANSWER
 
-    def next_look(self) -> float | None:
-        return min((at for at in (self._answers_at, self._paths.next_look()) if at is not None), default=None)
-
-    def look(self, now: float) -> list[Message]:
+    def look(self, schedule: Schedule) -> list[Message]:
         """Read the answers, send the echo requests that are due, and report the results."""
-        members, out = self._target.view.members, list[Message]()
-        self._answers_at = None
+        if not schedule.is_due(min(self._answers_at, self._paths.next_look())):
+            return []
+        members, now, out = self._target.view.members, schedule.now, list[Message]()
+        self._answers_at = inf
         for address, number, seconds in self._underlay.echoes():
             key = members.at(address)
             if key is not None and number == ASKED:

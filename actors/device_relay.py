@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
+from math import inf
 from typing import Protocol
 
 from actors.descriptors import Watch
@@ -18,6 +19,7 @@ LEARN_AGAIN, LEARN_SOON = 1.0, 0.05
 comes from an unknown endpoint."""
 SOON, REST = 0.3, 20.0
 """seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
+MOST_ANSWERS = 64
 
 
 class WireGuardPort(Protocol):
@@ -62,21 +64,20 @@ class Relay:
         """`own`: the public key of the interface. `tunnels` reads the state of all its peers. `clock`: monotonic
         seconds."""
         self._relaying = Relaying(own)
-        self.probes = probes
+        self._probes = probes
         self._watch = watch
         self._tunnels = tunnels
         self._clock = clock
         self._port: WireGuardPort | None = None
         self._relayed: frozenset[bytes] = frozenset()
-        self._learned_at = float("-inf")
+        self._learned_at = -inf
         self._sessions: frozenset[int] = frozenset()
         self._tells_at: float | None = None
         """When to tell the kernel about new sessions. It goes on passing on their packets while the daemon is down."""
         self._flows: frozenset[Flow] = frozenset()
         """The packets that the kernel passes on."""
-        self._rests_until = float("-inf")
-        self.answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=64)
-        """Answers to handshakes that this node has started."""
+        self._rests_until = -inf
+        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MOST_ANSWERS)
 
     @property
     def can_pass_on(self) -> bool:
@@ -98,16 +99,16 @@ class Relay:
     def planned(self, relayed: Collection[bytes]) -> None:
         """The interface has new peers. Packets to `relayed` ones take other relays."""
         self._relayed = frozenset(relayed)
-        self._learned_at = float("-inf")
+        self._learned_at = -inf
 
     def hear(self, now: float) -> bool:
         """Take in the packets that have arrived. Returns whether a direct path was found."""
-        port, before = self._port, len(self.probes.answered)
+        port, before = self._port, len(self._probes.answered)
         if port is None:
             return False
         for source, packet in port.received():
             if packet[: len(MAGIC)] == MAGIC:
-                answer = self.probes.hear(packet, source)
+                answer = self._probes.hear(packet, source)
                 if answer is not None:
                     port.send(answer, source)
                 continue
@@ -120,7 +121,7 @@ class Relay:
                     self._speed_up(port)
             places = self._relaying.pass_on(packet, source, now)
             if not places and packet[:4] in (RESPONSE, COOKIE):
-                self.answers.append((source, packet))
+                self._answers.append((source, packet))
             if places and packet[:4] != DATA:
                 self._follow(port)
             for place in places:
@@ -130,7 +131,7 @@ class Relay:
             self._speed_up(port)
             ended = self._clock()
             self._rests_until = ended + REST * (ended - began)
-        return len(self.probes.answered) > before
+        return len(self._probes.answered) > before
 
     def _speed_up(self, port: WireGuardPort) -> None:
         flows = frozenset(self._relaying.flows())
@@ -154,13 +155,12 @@ class Relay:
             if self._flows:
                 self._speed_up(self._port)
 
-    def next_look(self) -> float | None:
-        return min((at for at in (self._tells_at, self.probes.next_look()) if at is not None), default=None)
+    def next_look(self) -> float:
+        return inf if self._tells_at is None else self._tells_at
 
-    def probe(self, now: float) -> None:
-        """Try the direct paths that are due."""
-        for packet, place in self.probes.due(now):
-            self.send(packet, place)
+    def take_answers(self) -> list[tuple[Endpoint, bytes]]:
+        """The answers to this node's own handshakes since the last call, each with its source."""
+        return [self._answers.popleft() for _ in range(len(self._answers))]
 
     def send(self, packet: bytes, to: Endpoint) -> None:
         if self._port is not None:

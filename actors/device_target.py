@@ -146,8 +146,8 @@ class Target:
             self.view = replace(self.view, silent=silent)
 
     def take_over(self, left: DeviceState, seen: Mapping[bytes, Handshake]) -> None:
-        """Take over what an earlier daemon has left. Peers that have answered lately keep the endpoints that WireGuard
-        uses."""
+        """Take over the interface as it was opened. Peers with a session keep the endpoints that WireGuard uses."""
+        self.view = replace(self.view, listen_port=left.listen_port)
         if left.peers and not self._preshared.version:
             keys = {key: peer.preshared for key, peer in left.peers.items() if peer.preshared is not None}
             self._preshared = replace(self._preshared, keys=keys, own=left.public_key)
@@ -235,6 +235,10 @@ class Target:
     def relayed(self) -> Mapping[NodeKey, NodeKey]:
         """Member → the neighbour that passes on the packets of the tunnel with the member."""
         return self._hops.relayed
+
+    def relayed_keys(self) -> set[bytes]:
+        """The WireGuard keys of the members that are reached through a relay."""
+        return set(self.wireguard_keys(self.relayed).values())
 
     @property
     def read_by_relays(self) -> frozenset[NodeKey]:

@@ -15,6 +15,7 @@ from ipaddress import IPv6Network
 from smeg.device.plan import plan
 from smeg.device.simulated import Simulated
 from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import x25519_public
 from smeg.errors import LocalError, Problem
 from smeg.model.device import (
     KINDS,
@@ -32,13 +33,15 @@ from smeg.model.device import (
 from smeg.model.forwarding import Need
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
-NUDGE_KEEPALIVE = 25
+BRIEF_KEEPALIVE = 25
 """Seconds. WireGuard sends a packet as soon as a keepalive is switched on. Then the old value is set again."""
 
 
 class Interface:
     def __init__(self, spec: InterfaceSpec, open_backend: OpenBackend) -> None:
         self._spec = spec
+        self.name, self.private_key = spec.name, spec.private_key
+        self.public_key = x25519_public(spec.private_key)
         self._open_backend = open_backend
         self.backend: Backend | None = None
         """None while there is no interface."""
@@ -47,7 +50,10 @@ class Interface:
         self.planned: Mapping[bytes, WgPeer] = {}
         """The configuration of each peer in the last plan. If the endpoint has changed since, WireGuard has the newer
         one."""
+        self.needs_plan = False
+        """Whether peers were dropped, or a failure has left the interface in an unknown state."""
         self._dropped: set[bytes] = set()
+        self._keepalive_counts = Counter[bytes]()
         self.operations = Counter(dict.fromkeys(KINDS.values(), 0))
         """How often each kind of operation was carried out."""
 
@@ -83,6 +89,7 @@ class Interface:
     def change(self, backend: Backend, target: DeviceState) -> tuple[tuple[Operation, ...], list[bytes]]:
         """Change the interface to the state `target`. Returns the operations, and the peers that are new. Raises
         `LocalError`."""
+        self.needs_plan = False
         try:
             known = self._known if self._known is not None else Simulated(backend.read())
             configured = {key: peer.endpoint for key, peer in self.planned.items() if peer.endpoint is not None}
@@ -108,6 +115,7 @@ class Interface:
     def drop(self, keys: Iterable[bytes]) -> None:
         """The next change removes these peers and adds them again. Only then do they start a handshake at once."""
         self._dropped.update(keys)
+        self.needs_plan |= bool(self._dropped)
 
     def can_dial(self, key: bytes) -> bool:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
@@ -173,45 +181,23 @@ class Interface:
             return False
         return self.backend is not None
 
-    def nudge(self, batch: list[bytes], late: list[bytes], stay: bool) -> bool:
-        """Make WireGuard send something to these peers, so that new tunnels start a handshake. Peers in `late` get
-        something only if they have never completed one. `stay`: send it to the endpoints that WireGuard uses now.
-        Returns whether that worked."""
+    def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
+        """Make WireGuard send a keepalive to these peers, and keep these endpoints. None leaves an endpoint as it is.
+        `restart`: remove the peers first, so that a handshake starts at once."""
         backend, known = self.backend, self.peers
-        if backend is None or self._known is None:
-            return True
-        # A peer without an endpoint is a client, which has to start the handshake itself.
-        dialled = {key: known[key] for key in (*batch, *late) if key in known and known[key].endpoint is not None}
-        seen = (self.handshakes() if stay or late else None) or {}
-        # If WireGuard is told the endpoint that it uses, it chooses its source address again. Otherwise wireguard-go
-        # would use an address that the host has lost for another 15 s.
-        places = {key: tunnel.endpoint for key, tunnel in seen.items()} if stay else {}
-        kept = [replace(dialled[key], endpoint=places.get(key)) for key in batch if key in dialled]
-        # WireGuard repeats a lost handshake only after 5 s, unless the peer is removed and added again.
-        silent = [key for key in late if key in dialled and key in seen and seen[key].age is None]
-        return self._have_sent(backend, [*kept, *(dialled[key] for key in silent)], anew=silent)
-
-    def greet(self, places: Mapping[bytes, Endpoint], anew: bool = False) -> None:
-        """Make WireGuard send something to these peers at these endpoints, and keep these endpoints. `anew`: the peers
-        are removed first. Otherwise WireGuard might wait for 5 s, because it has just tried in vain."""
-        if self.backend is not None and self._known is not None:
-            known = self.peers
-            greeted = [replace(known[key], endpoint=places[key]) for key in places if key in known]
-            self._have_sent(self.backend, greeted, [peer.public_key for peer in greeted] if anew else ())
-
-    def _have_sent(self, backend: Backend, peers: list[WgPeer], anew: Iterable[bytes] = ()) -> bool:
-        """Make WireGuard send something to these peers, by switching a keepalive on. Peers in `anew` are removed first.
-        Returns whether that worked."""
-        if not peers:
-            return True
+        peers = [replace(known[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in known]
+        if backend is None or not peers:
+            return
+        self._keepalive_counts.update(peer.public_key for peer in peers)
         try:
-            backend.apply(tuple(RemovePeer(key) for key in anew))
+            backend.apply(tuple(RemovePeer(peer.public_key) for peer in peers if restart))
             backend.apply(tuple(SetPeer(replace(peer, keepalive=0)) for peer in peers if peer.keepalive))
-            backend.apply(tuple(SetPeer(replace(peer, keepalive=NUDGE_KEEPALIVE)) for peer in peers))
+            backend.apply(tuple(SetPeer(replace(peer, keepalive=BRIEF_KEEPALIVE)) for peer in peers))
             backend.apply(tuple(SetPeer(replace(peer, endpoint=None)) for peer in peers))
         except LocalError:
-            # This only costs time, because the first packet starts a handshake, too. The next plan corrects what is
-            # left behind.
-            self._known = None
-            return False
-        return True
+            self._known, self.needs_plan = None, True
+
+    def take_keepalive_counts(self) -> Mapping[bytes, int]:
+        """The number of keepalives that `send_keepalives` has sent to each peer since the last call."""
+        counts, self._keepalive_counts = self._keepalive_counts, Counter()
+        return counts

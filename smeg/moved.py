@@ -40,7 +40,7 @@ MODULES = {
         route_problems=problems chosen_routes probing
     """,
     "smeg.device": """
-        plan wanted=desired_state nudges simulated carriers=relays naming=interface_names
+        plan wanted=desired_state simulated carriers=relays naming=interface_names
         swallowed=recursive_routes wg_quick
     """,
     "smeg.paths.older": """
@@ -113,7 +113,7 @@ MODULES = {
 NAMES = {
     "scenarios.script.values": "smeg.notation",
     "actors.daemon": "actors.config_file actors.program",
-    "actors.device": "actors.device_pace actors.interface",
+    "actors.device": "actors.device_throttle actors.interface",
     "actors.gossip": "actors.counted_gossip actors.held_messages actors.own_addresses",
     "actors.node": "actors.mesh_supervision",
     "smeg.answers.dashboard": "smeg.answers.problems",

@@ -6,6 +6,7 @@ A core asks for each time where it acts on it, with `Schedule.is_due`. So it nee
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from math import inf
 
 from smeg.core import Message
 
@@ -24,8 +25,8 @@ class Schedule:
         """Whether a time was due. The core may have set a new one since, and has to ask again."""
 
     def is_due(self, time: float | None) -> bool:
-        """Whether this time has come. Otherwise the core is woken then. None never comes."""
-        if time is None:
+        """Whether this time has come. Otherwise the core is woken then. None and `inf` never come."""
+        if time is None or time == inf:
             return False
         if time <= self.now:
             self.acted = True

@@ -11,7 +11,7 @@ two peers is refused.
 
 Members that are pruned are removed from the interface, so no route leads into a dead tunnel. Their sessions are removed
 with them, but the other end may keep using its old session for up to 15 s. So a peer that is new on the interface is
-made to shake hands at once, by switching its keep-alive on and off again (`nudges`).
+made to start a handshake at once (`actors/device_handshakes.py`).
 
 Start with `desired_state.py` and `plan.py`.
 """

@@ -147,8 +147,8 @@ class MeasuredPaths:
             path.size.round_trip = seconds
         path.size.answered(size)
 
-    def next_look(self) -> float | None:
-        return min((path.next_look() for path in self._paths.values()), default=None)
+    def next_look(self) -> float:
+        return min((path.next_look() for path in self._paths.values()), default=inf)
 
     def sizes(self) -> dict[NodeKey, int]:
         """The largest packet in bytes, for members where that is less than the interface takes."""

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from hashlib import blake2s
+from math import inf
 
 from smeg.device.path_size import LEAST
 from smeg.device.relaying import LEAST_DATA_BYTES
@@ -101,9 +102,9 @@ class PathProbes:
                     self.answered.setdefault(member, source)
         return None
 
-    def next_look(self) -> float | None:
+    def next_look(self) -> float:
         waiting = (target.at for member, target in self._targets.items() if member not in self.answered)
-        return min(waiting, default=None)
+        return min(waiting, default=inf)
 
     def _shared(self, member: bytes) -> tuple[bytes, bytes]:
         """The keys that only the two ends have: for packets to the member, and for packets from it. Raises

@@ -37,6 +37,8 @@ suspicion was wrong.
 A peer that receives something and has nothing to send answers with an empty packet after 10 s (KEEPALIVE_TIMEOUT of
 WireGuard). So a tunnel with traffic in one direction is suspected wrongly once, and then only after the longer time.
 """
+CONFIRM = 0.3
+"""seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
 BUSY = 1.5
 """seconds between two looks while something is sent."""
 TRUST = 120.0
@@ -68,27 +70,34 @@ class Trial:
     """Whether the other end tries first."""
     mistaken: bool = False
     """Whether the suspicion may be wrong. The next attempt will show it."""
+    tested_at: float = inf
+    """When the first handshake after the suspicion was started."""
     retries: int = 0
 
     def retry(self, now: float) -> None:
         """Repeat the handshake through a relay. It may have been lost because the relays did not agree on the path."""
-        self.told = True
-        self.mistaken &= not self.retries
+        self._attempt(now)
         self.retries += 1
         self.at = now + APART * self.second + (EACH if self.retries < RELAYED_RETRIES else self.pauses.failed(now))
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None if all have been tried lately."""
-        self.told = True
-        self.mistaken &= not self.tried
+        self._attempt(now)
         fresh = next((endpoint for endpoint in candidates if endpoint not in self.tried), None)
         if fresh is None:
+            self.told = True
             self.tried.clear()
             self.at = now + self.pauses.failed(now)
             return None
         self.tried[fresh] = now
         self.at = now + EACH
         return fresh
+
+    def _attempt(self, now: float) -> None:
+        if self.mistaken and self.tested_at == inf:
+            self.tested_at = now
+        else:
+            self.told, self.mistaken = True, False
 
 
 class Trials:
@@ -156,18 +165,28 @@ class Trials:
         for key in keys:
             self.open.setdefault(key, Trial(now, now, counts_from=now))
 
-    def hear(self, seen: Mapping[bytes, Handshake], now: float, talked: Container[bytes] = ()) -> list[bytes]:
+    def hear(
+        self,
+        seen: Mapping[bytes, Handshake],
+        now: float,
+        talked: Container[bytes] = (),
+        keepalives: Mapping[bytes, int] | None = None,
+    ) -> list[bytes]:
         """Take in what WireGuard reports of all peers. Returns the suspected ones that have answered. `talked`: peers
-        for which this host had packets, even if WireGuard has not sent them."""
+        for which this host had packets, even if WireGuard has not sent them. `keepalives`: the number of additional
+        keepalives that were sent to each. They get no answer."""
         before, self._seen = self._seen, seen
         over = [key for key, trial in self.open.items() if key not in seen or _answered(seen[key], trial, now)]
         for key in over:
             if self.open.pop(key).mistaken:
                 self._trusted[key] = now + TRUST
+        for key, trial in self.open.items():
+            trial.told |= now >= self._silent_at(key, trial)
         self._busy_until = inf
         for key, tunnel in seen.items():
             last = before.get(key)
-            sends = last is not None and (tunnel.sent > last.sent + 2 * KEEPALIVE_BYTES or key in talked)
+            idle_bytes = KEEPALIVE_BYTES * (2 + (keepalives.get(key, 0) if keepalives else 0))
+            sends = last is not None and (tunnel.sent > last.sent + idle_bytes or key in talked)
             if sends:
                 self._busy_until = now + BUSY
             if last is None or tunnel.has_answered(last.received):
@@ -206,11 +225,14 @@ class Trials:
         do not cross."""
         return trial.at + self._slack.of(key) * (2 if trial.second else 1)
 
-    def next_look(self) -> float | None:
+    def next_look(self) -> float:
         """When to read the state of WireGuard again, if that is before the usual time."""
-        due = min((self._due_at(key, trial) for key, trial in self.open.items()), default=inf)
-        soonest = min(due, self._busy_until)
-        return soonest if soonest < inf else None
+        due = (min(self._due_at(key, trial), self._silent_at(key, trial)) for key, trial in self.open.items())
+        return min((self._busy_until, *due))
+
+    def _silent_at(self, key: bytes, trial: Trial) -> float:
+        """When a suspected tunnel counts as silent, because the first new handshake was not answered."""
+        return trial.tested_at + CONFIRM + self._slack.of(key) if not trial.told else inf
 
 
 def has_session(tunnel: Handshake | None) -> bool:

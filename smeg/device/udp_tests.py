@@ -209,12 +209,11 @@ class UdpTests:
         """Members whose packets take the gossip connection, although their WireGuard answers small packets by UDP."""
         return frozenset(key for key in self._by_tcp if self._returns[key].answered_at is not None)
 
-    def next_look(self) -> float | None:
+    def next_look(self) -> float:
         """The next deadline if no member answers."""
         returns = (known.at for known in self._returns.values() if known.answered_at is None)
         reminders = (times[0] for times in self._reminders.values())
-        soonest = min(self._ask_at_all_at, inf if self.alone else self._alone_at(), *returns, *reminders)
-        return soonest if soonest < inf else None
+        return min(self._ask_at_all_at, inf if self.alone else self._alone_at(), *returns, *reminders)
 
 
 def _listens_at(planned: Endpoint | None, seen: Endpoint | None, by_tcp: bool) -> Endpoint | None:

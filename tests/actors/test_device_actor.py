@@ -13,9 +13,9 @@ from itertools import pairwise
 
 import pytest
 
-from actors.device import LOOK_AGAIN
-from actors.device_pace import MOST_REST, REST_A_MEMBER, STANDS, TRY_AGAIN
-from actors.interface import NUDGE_KEEPALIVE
+from actors.device import CHECK_INTERVAL
+from actors.device_throttle import KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER, RETRY_AFTER
+from actors.interface import BRIEF_KEEPALIVE
 from smeg import messages as m
 from smeg.device.plan import difference
 from smeg.documents.certificates import Role as NodeRole
@@ -39,7 +39,7 @@ from tests.builders import older
 # The pause between two plans.
 
 
-@pytest.mark.parametrize(("count", "rest"), [(FEW, FEW * REST_A_MEMBER), (MANY, MOST_REST)])
+@pytest.mark.parametrize(("count", "rest"), [(FEW, FEW * PAUSE_PER_MEMBER), (MANY, LONGEST_PAUSE)])
 def test_between_two_plans_it_rests_longer_for_more_members_and_then_plans_the_last_that_it_heard(
     count: int, rest: float
 ) -> None:
@@ -81,10 +81,10 @@ def test_while_nothing_happens_it_only_looks_twice_a_minute() -> None:
     bench = Bench(FEW)
     before = bench.runtime.delivered
     bench.run(600.0)
-    assert len(bench.device.looked) == 600 / LOOK_AGAIN
+    assert len(bench.device.looked) == 600 / CHECK_INTERVAL
     assert bench.device.planned == []
     assert bench.heard == []
-    assert bench.runtime.delivered - before == 600 / LOOK_AGAIN, "it wakes for nothing else"
+    assert bench.runtime.delivered - before == 600 / CHECK_INTERVAL, "it wakes for nothing else"
 
 
 # Settings of the host that keep packets from being forwarded.
@@ -100,7 +100,7 @@ def with_a_client(count: int) -> Members:
 def test_nothing_is_turned_on_while_nobody_relies_on_it() -> None:
     bench = Bench(FEW)
     assert bench.device.turned_on == []
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert warnings(bench) == []
 
 
@@ -120,7 +120,7 @@ def test_what_may_not_be_turned_on_is_a_problem_until_somebody_does() -> None:
     bench = Bench(FEW, settings=beyond(Mode.NONE))
     assert bench.warned == [["no-forwarding"]]
     bench.device.forwards = Forwarding(host=True, interface=False)
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert warnings(bench) == [[]]
     assert bench.device.turned_on == []
 
@@ -129,7 +129,7 @@ def test_what_somebody_turned_off_is_on_again_after_the_next_look() -> None:
     bench = Bench(FEW, settings=beyond(Mode.HOST))
     assert bench.warned == [[]]
     bench.device.forwards = Forwarding(host=False, interface=False)
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert bench.device.turned_on == [Setting.HOST] * 2
 
 
@@ -141,11 +141,11 @@ def test_what_somebody_else_took_from_the_device_is_back_after_the_next_look() -
     before = bench.device.read()
     robbed = next(iter(before.peers))
     DryRunBackend.apply(bench.device, (RemovePeer(robbed),))
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert bench.device.read() == before
     bench.run(NEW)
     bench.forget()
-    bench.run(10 * LOOK_AGAIN)
+    bench.run(10 * CHECK_INTERVAL)
     assert bench.device.planned == [], "and that is all"
 
 
@@ -153,7 +153,7 @@ def test_an_endpoint_that_a_peer_roamed_to_is_left_to_wireguard() -> None:
     bench = Bench(FEW)
     peer = bench.device.read().peers[x25519_public(OTHER.wireguard)]
     DryRunBackend.apply(bench.device, (SetPeer(replace(peer, endpoint=THERE)),))
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert bench.device.read().peers[peer.public_key].endpoint == THERE
     assert not any(isinstance(message, m.DeviceApplied) for message in bench.heard)
 
@@ -171,7 +171,7 @@ def test_a_client_that_is_connected_with_again_sends_something_over_every_open_t
     assert {peer.public_key for peer in bench.device.set} == through_nat
     for key in through_nat:
         # WireGuard sends a packet at once when the keepalive is turned on, but not if it was on already.
-        assert [peer.keepalive for peer in bench.device.set if peer.public_key == key] == [0, NUDGE_KEEPALIVE, 25]
+        assert [peer.keepalive for peer in bench.device.set if peer.public_key == key] == [0, BRIEF_KEEPALIVE, 25]
         # The endpoint is set again, so that wireguard-go forgets its old source address, which may be gone.
         assert next(peer for peer in bench.device.set if peer.public_key == key).endpoint == THERE
     assert bench.device.read().peers == roamed
@@ -196,24 +196,24 @@ def test_a_peer_that_is_connected_with_again_sends_nothing_for_that() -> None:
 def test_a_name_is_looked_up_again_at_every_look() -> None:
     bench = Bench(2, NAMED)
     assert bench.places() == {None}
-    bench.run(2 * LOOK_AGAIN)
+    bench.run(2 * CHECK_INTERVAL)
     assert len(bench.names.asked) == 2
     bench.names.leads[NAMED] = HERE
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert bench.places() == {HERE}
     bench.names.leads[NAMED] = THERE
-    bench.run(LOOK_AGAIN)
+    bench.run(CHECK_INTERVAL)
     assert bench.places() == {THERE}
 
 
 def test_a_device_that_cannot_be_read_is_told_and_tried_again_until_it_can() -> None:
     bench = Bench(FEW)
     bench.device.broken = True
-    bench.run(LOOK_AGAIN + 2 * TRY_AGAIN)
+    bench.run(CHECK_INTERVAL + 2 * RETRY_AFTER)
     assert bench.failures == ["device-failed"] * 3
     bench.device.broken = False
     bench.say(THERE)
-    bench.run(TRY_AGAIN)
+    bench.run(RETRY_AFTER)
     assert bench.places() == {THERE}
 
 
@@ -236,7 +236,7 @@ class Restarted(Bench):
 
 def begun_again() -> Restarted:
     """A restarted daemon that knows its members, and nothing else yet."""
-    return Restarted(2, runs=STANDS / 2)
+    return Restarted(2, runs=KEEP_ADOPTED / 2)
 
 
 def leads_beyond(bench: Bench) -> bool:
@@ -269,7 +269,7 @@ def test_what_leads_nowhere_by_now_goes_once_that_is_known() -> None:
 
 def test_what_an_earlier_daemon_left_does_not_stand_for_ever() -> None:
     bench = begun_again()
-    bench.run(STANDS)
+    bench.run(KEEP_ADOPTED)
     assert bench.device.read().unmarked_routes == ()
 
 

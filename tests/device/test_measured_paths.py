@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from random import Random
 
 import pytest
@@ -121,7 +122,7 @@ def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_
     assert link.sent == sent
     assert (link.size, link.paths.quality()) == (1300, {})
     link.play(KEEP, used=False)
-    assert (link.size, link.paths.next_look()) == (MTU, None)
+    assert (link.size, link.paths.next_look()) == (MTU, inf)
 
 
 def test_of_many_members_those_are_measured_that_came_first() -> None:

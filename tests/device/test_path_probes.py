@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import pairwise
+from math import inf
 from random import Random
 
 from smeg.device.path_probes import EVERY, LONGEST, PathProbes
@@ -45,7 +46,7 @@ def test_both_ends_find_each_other() -> None:
     pair.run(EVERY)
     assert pair.found() == [THERE, HERE]
     assert pair.one.due(100.0) == []
-    assert pair.one.next_look() is None
+    assert pair.one.next_look() == inf
 
 
 def test_a_member_that_comes_from_an_unexpected_port_is_found_there() -> None:

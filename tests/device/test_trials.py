@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from math import inf
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -39,7 +40,7 @@ class Tunnel:
         """Look whenever a look is due, and at least every 5 s."""
         end = self.now + seconds
         while True:
-            self.now = min(self.trials.next_look() or end, self.now + 5.0, end)
+            self.now = min(self.trials.next_look(), self.now + 5.0, end)
             self.sent += 1000 * sends
             self.received += 1000 * (sends and answered and self.shaken_at is not None)
             age = self.now - self.shaken_at if self.shaken_at is not None else None
@@ -125,7 +126,7 @@ def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second
 def test_an_idle_tunnel_wakes_nobody() -> None:
     tunnel = new({PLACES[0]})
     tunnel.run(FIRST + 1.0)
-    assert tunnel.trials.next_look() is None
+    assert tunnel.trials.next_look() == inf
 
 
 def retries_through_a_relay(own: bytes) -> list[float]:
@@ -147,3 +148,19 @@ def test_a_lost_handshake_through_a_relay_is_soon_repeated_by_the_two_ends_at_di
     assert lower[:3] == [1.0, 2.0, 3.0]
     assert lower[0] < higher[0] < lower[1]
     assert len(lower) < 10, "then the pauses grow"
+
+
+def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
+    """Otherwise packets in one direction only would move the tunnel to a relay."""
+    tunnel = new({PLACES[0]})
+    for _ in range(80):
+        tunnel.run(0.1, sends=True, answered=False)
+        assert not tunnel.trials.silent
+    assert len(tunnel.made) == 2, "it was suspected"
+
+
+def test_additional_keepalives_need_no_answer() -> None:
+    trials = Trials(OWN)
+    for second in range(10):
+        trials.hear({PEER: Handshake(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
+    assert not trials.open

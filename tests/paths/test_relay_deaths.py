@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.script.model import Group, Script
+from scenarios.simulated.internet import KNOCKS_FROM
 from scenarios.simulated.stage import SimulatedStage
 from tests.paths.random_networks import BY_PATH, CLIENTS, Nobody
 
@@ -37,3 +38,5 @@ def test_the_moment_of_the_death_does_not_matter(seed: int, talked_for: float) -
         talk(STEP)
     talk(1.0)
     assert [pair for pair, way in zip(pairs, stage.ways(pairs), strict=True) if not way.arrived] == []
+    # A relay would take that port for the client's endpoint, and drop what comes from the right one.
+    assert KNOCKS_FROM not in {port for _, port, _ in stage.internet.sites["phone-1"].nat.ports}

@@ -1,0 +1,111 @@
+"""Makes WireGuard start handshakes: for new tunnels, for tunnels with a new path, and after a failure.
+
+By itself, WireGuard waits for the next packet, repeats a lost handshake after 5 s, and keeps using a session for 15 s
+that the other end has lost. A keepalive starts a handshake at once if the peer was just added. So a tunnel is restarted
+by removing its peer, adding it again and sending a keepalive.
+
+Two handshakes that cross undo each other. So the end with the lower key starts at once, and the other end only if no
+handshake was completed a little later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+
+from actors.device_target import Target
+from actors.interface import Interface
+from smeg.device.trials import Trials, has_session
+from smeg.device.tunnel_repairs import unknown_to_relays
+from smeg.documents.keys import NodeKey
+from smeg.model.slack import Slack
+from smeg.schedule import Schedule
+
+BATCH, BATCH_INTERVAL = 32, 0.25
+"""Handshakes that are started at a time, and seconds until the next ones."""
+WAIT = 1.5
+"""Seconds that the end with the higher key waits for the other to start."""
+WAIT_AFTER_START = 0.5
+"""The same on a new interface: the others may have tried before it was ready."""
+WAIT_AFTER_MOVE = 0.3
+"""The same for a tunnel with a new relay: the other end may not notice the change."""
+
+
+class HandshakeStarter:
+    """Peers are named by their WireGuard keys."""
+
+    def __init__(self, interface: Interface, target: Target, trials: Trials, slack: Slack[bytes]) -> None:
+        self._interface = interface
+        self._target = target
+        self._trials = trials
+        self._slack = slack
+        self._keepalives: dict[bytes, float] = {}
+        """When to send a keepalive to each peer."""
+        self._restarts: dict[bytes, float] = {}
+        """When to restart each tunnel, unless it has completed a handshake by then."""
+        self._next_batch_at = 0.0
+        self._restarting: set[bytes] = set()
+        self._moved: set[bytes] = set()
+        """Tunnels in use that the next plan gives another path."""
+
+    def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
+        self._keepalives |= dict.fromkeys(keys, now)
+
+    def restart(self, keys: Collection[bytes]) -> None:
+        """Restart these tunnels with the next plan."""
+        self._interface.drop(keys)
+        self._restarting.update(keys)
+
+    def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
+        """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
+        relay does not know their sessions. `before`: member → its relay until now."""
+        target = self._target
+        if before == target.relayed:
+            return
+        stats = self._interface.handshakes() or {}
+        rerouted = unknown_to_relays(target.view.members, before, target.relayed, stats)
+        direct = target.wireguard_keys(before.keys() - target.relayed.keys()).values()
+        self._moved |= {key for key in rerouted if has_session(stats.get(key))}
+        # These tunnels have just tried a handshake through the relay, so WireGuard would wait before the next one.
+        self._moved |= {key for key in direct if key in stats and stats[key].sent and not has_session(stats[key])}
+        self._interface.drop((*rerouted, *self._moved))
+        self._trials.forget((*rerouted, *direct))
+
+    def added(self, keys: Iterable[bytes], wait: float, now: float) -> list[bytes]:
+        """A plan has added these peers. Returns the peers with which WireGuard has started a handshake by itself."""
+        planned, relayed = self._interface.planned, self._target.relayed_keys()
+        # Idle tunnels through relays make their handshake when they are needed.
+        needed = [key for key in keys if key not in relayed or key in self._moved]
+        for key in needed:
+            if self._interface.public_key < key and not planned[key].keepalive:
+                self._keepalives[key] = now
+            else:
+                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + self._slack.of(key)
+        self.send_keepalives(sorted(self._restarting), now)
+        self._restarting, self._moved = set(), set()
+        return [key for key in needed if planned[key].keepalive]
+
+    def act(self, schedule: Schedule) -> list[bytes]:
+        """Start the handshakes that are due. Returns their peers."""
+        soonest = min((*self._keepalives.values(), *self._restarts.values()), default=None)
+        if soonest is None or not schedule.is_due(max(soonest, self._next_batch_at)):
+            return []
+        keepalives = _pop_due(self._keepalives, schedule.now, BATCH)
+        restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
+        if len(keepalives) + len(restarts) == BATCH:
+            self._next_batch_at = schedule.now + BATCH_INTERVAL
+        is_client, can_dial = self._target.is_client(), self._interface.can_dial
+        stats = (self._interface.handshakes() if is_client or restarts else None) or {}
+        # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
+        # wireguard-go would use an address that the host has lost for another 15 s.
+        current = {key: stats[key].endpoint if is_client and key in stats else None for key in keepalives}
+        failed = [key for key in restarts if can_dial(key) and key in stats and stats[key].age is None]
+        self._interface.send_keepalives({key: at for key, at in current.items() if can_dial(key)})
+        self._interface.send_keepalives({key: self._interface.planned[key].endpoint for key in failed}, restart=True)
+        return keepalives + restarts
+
+
+def _pop_due(times: dict[bytes, float], now: float, most: int) -> list[bytes]:
+    due = [key for key, at in times.items() if at <= now][:most]
+    for key in due:
+        del times[key]
+    return due
