@@ -30,9 +30,9 @@ EXAMPLES = 4
 """requests of each kind for each operation."""
 ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "stream", "use"}
 BY_MEANING = {
-    "add_device", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant", "invite",
-    "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query", "remove_admin",
-    "revoke", "set_service", "share", "unshare",
+    "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
+    "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
+    "remove_admin", "revoke", "set_service", "share", "unshare",
 }  # fmt: skip
 """Operations with values in a syntax of their own, such as durations. A schema cannot describe everything that is wrong
 in these."""
