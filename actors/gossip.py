@@ -64,11 +64,11 @@ CLIENT_LIMITS = replace(LIMITS, keepalive=1.0, unacknowledged=2.0)
 then dials again before any member accuses it."""
 OUTCOMES = {
     Reason.UNREACHABLE: Outcome.SILENT,
-    Reason.CLOSED: Outcome.TAKEN,
-    Reason.NO_HANDSHAKE: Outcome.TAKEN,
-    Reason.PUT_OFF: Outcome.TAKEN,
-    Reason.DENIED: Outcome.TAKEN,
-    Reason.NO_ANSWER: Outcome.TAKEN,
+    Reason.CLOSED: Outcome.ACCEPTED,
+    Reason.NO_HANDSHAKE: Outcome.ACCEPTED,
+    Reason.PUT_OFF: Outcome.ACCEPTED,
+    Reason.DENIED: Outcome.ACCEPTED,
+    Reason.NO_ANSWER: Outcome.ACCEPTED,
 }
 """The meaning of a failed attempt for the endpoint. For other reasons, the endpoint was not even tried."""
 
@@ -141,7 +141,7 @@ class GossipActor(Actor):
             case m.SendMember() | m.SendGuest():
                 self._send(message, now)
             case m.Watched():
-                self._watched.watch(message)
+                self._watched.set_watched(message)
             case m.Dial():
                 self._switchboard.dialled(message)
                 self._dial(message.curve, message.endpoints, now)
@@ -349,7 +349,7 @@ class GossipActor(Actor):
                 self._watched.reached(due.curve)
                 continue
             known = self._places(due.endpoints, now)
-            self._watched.trying(due.curve, self.transport.redial(due.curve, known, due.place, now))
+            self._watched.set_dialled_endpoints(due.curve, self.transport.redial(due.curve, known, due.first, now))
 
     def _tick(self, now: float) -> Iterable[Message]:
         out = [*self._read(now), *self._tell(self.transport.tick(now), now), *self._dial_backs.look(now)]
@@ -394,7 +394,7 @@ class GossipActor(Actor):
                     if isinstance(event, Lost):
                         self._addresses.discovery.forget(curve)
                     if not self.transport.reaches(curve):
-                        self._watched.parted(curve, now)
+                        self._watched.disconnected(curve, now)
                 case Unanswered(curve, endpoint, reason):
                     self._resolver.ask_again(self._switchboard.endpoints_of(curve), now)
                     silent, put_off = reason is Reason.UNREACHABLE, reason is Reason.PUT_OFF
@@ -439,6 +439,6 @@ class GossipActor(Actor):
 
     def _tried(self, curve: bytes, endpoint: Endpoint, outcome: Outcome, now: float) -> Iterable[Message]:
         if not self.transport.reaches(curve):
-            return self._watched.tried(curve, endpoint, outcome, now)
+            return self._watched.attempt_failed(curve, endpoint, outcome, now)
         self._watched.reached(curve)
         return ()

@@ -1,13 +1,7 @@
-"""Finds out which members are alive.
+"""Finds out which members of a mesh are alive. It removes nobody from the mesh.
 
-`core` joins the parts:
+Two mechanisms run side by side: the refresh, in which every member answers the epochs that the leader starts, and a
+faster failure detector, which works by heartbeats between neighbours.
 
-- `refresh`, `epochs`: the rounds that the leader starts. A member that misses three in a row is pruned.
-- `beat`, `own_beats`, `failure_detector`, `watched_member`: heartbeats between neighbours.
-- `watched_links`: what the end of a connection proves.
-- `accusations`, `claims`, `member_states`: how observers agree that a member is dead, and how the others learn of it.
-- `isolation`, `own_line`: whether it is this node that is cut off.
-- `recipients`: the members to which this node sends all this.
-
-Liveness removes nobody from a mesh. Start with `core.py`; `docs/liveness.md` explains the terms and the reasons.
+Start with `core.py`. `docs/liveness.md` explains the terms and names the job of each file.
 """

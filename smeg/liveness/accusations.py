@@ -1,45 +1,49 @@
-"""Sends accusations to the other observers of a member, and declares it dead when enough of them agree.
-
-`failure_detector` counts the accusers.
-"""
+"""The table of which observers suspect which members. `failure_detector` decides what follows from it."""
 
 from __future__ import annotations
 
-from smeg.core import Message
+from collections.abc import Callable
+from dataclasses import dataclass
+
 from smeg.documents.keys import NodeKey
-from smeg.liveness.claims import Claims
-from smeg.liveness.failure_detector import Accusation, FailureDetector
-from smeg.liveness.member_states import Kind, MemberStates
-from smeg.liveness.recipients import Recipients
-from smeg.wire import Word, pack
+from smeg.liveness.member_states import MemberState
+from smeg.schedule import Schedule
+
+RESEND_EVERY = 1.0
+"""seconds after which this node sends its suspicion again, because it may have been lost."""
+SUSPICION_LIFETIME = 2.5
+"""seconds for which the suspicion of another observer counts."""
 
 
-class Accusations:
-    def __init__(self, recipients: Recipients, detector: FailureDetector, states: MemberStates, claims: Claims) -> None:
-        self._recipients = recipients
-        self._detector = detector
-        self._states = states
-        self._claims = claims
+@dataclass(frozen=True, slots=True)
+class Suspicion:
+    member: NodeKey
+    state: MemberState
+    """`DEAD` if the member has timed out, `DAEMON_DOWN` if its host is known to be up."""
 
-    def accuse(self, accusation: Accusation, is_cut_off: bool, now: float) -> list[Message]:
-        """`is_cut_off`: this node hears nobody, so silence may be its own fault. A refusal still counts."""
-        if accusation.kind is Kind.GONE and is_cut_off:
-            return []
-        return [*self._tell_observers(accusation), *self.judge(accusation.subject, now)]
 
-    def _tell_observers(self, accusation: Accusation) -> list[Message]:
-        if not self._recipients.is_peer:
-            return []
-        payload = pack(Word.ACCUSE, [accusation.subject, bytes([accusation.kind])])
-        return self._recipients.send_all(self._detector.co_observers(accusation.subject), payload)
+class Suspicions:
+    """Times are monotonic seconds."""
 
-    def judge(self, subject: NodeKey, now: float) -> list[Message]:
-        """Claim that a member is dead if enough of its observers accuse it."""
-        if not self._recipients.is_peer or self._states.is_pruned(subject):
-            return []
-        # One refusal shows that the host is up, so `DOWN` is tried first. Afterwards only the host's silence is news.
-        kinds = (Kind.GONE,) if self._states.is_down(subject) else (Kind.DOWN, Kind.GONE)
-        kind = next((kind for kind in kinds if self._detector.is_confirmed(Accusation(subject, kind), now)), None)
-        if kind is not None:
-            self._claims.make(subject, kind, now)
-        return self._claims.flood_if_due(now)
+    def __init__(self) -> None:
+        self.own: dict[Suspicion, float] = {}
+        """This node's suspicions, and when to send each again."""
+        self._received: dict[Suspicion, dict[NodeKey, float]] = {}
+        """When each other observer last sent a suspicion."""
+
+    def add_own(self, suspicion: Suspicion, now: float) -> None:
+        self.own[suspicion] = now + RESEND_EVERY
+
+    def add_received(self, suspicion: Suspicion, observer: NodeKey, now: float) -> None:
+        self._received.setdefault(suspicion, {})[observer] = now
+
+    def to_resend(self, schedule: Schedule) -> list[Suspicion]:
+        return [suspicion for suspicion, at in self.own.items() if schedule.is_due(at)]
+
+    def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
+        """The other observers that have this suspicion."""
+        return {key for key, at in self._received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
+
+    def keep_only(self, counts: Callable[[Suspicion], bool]) -> None:
+        self.own = {suspicion: at for suspicion, at in self.own.items() if counts(suspicion)}
+        self._received = {suspicion: times for suspicion, times in self._received.items() if counts(suspicion)}

@@ -1,66 +1,58 @@
-"""Finds the member that keeps claiming that this node is dead: the line between the two is bad, or the member lies.
+"""Raises an alarm if one member keeps reporting this node dead: the line between the two is bad, or the member lies.
 
-All members pass claims on, so only the first sender of each is counted. The result is an alarm for the user. It does
-not change which members are thought dead."""
+All members pass reports on, so only the first sender of each is counted. The alarm is for the user, and changes no
+member's state.
+"""
 
 from __future__ import annotations
 
 from collections import Counter, deque
 
 from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.members import Members
 
-ACCUSED = "falsely-accused"
-"""The code of the alarm."""
-OFTEN = 20
-"""false claims raise the alarm,"""
-WINDOW = 600.0
-"""if they come within so many seconds."""
-KEPT = 256
-"""claims are remembered."""
+ALARM_CODE = "falsely-accused"
+FALSE_REPORTS = 20
+REPORT_WINDOW = 600.0
+"""The alarm is raised for `FALSE_REPORTS` reports from one member within `REPORT_WINDOW` seconds."""
+MAX_REPORTS = 256
 
 
-class Accusers:
-    __slots__ = ("_heard", "named")
+class FalseDeathAlarm:
+    __slots__ = ("_reports", "culprit")
 
     def __init__(self) -> None:
-        self._heard: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=KEPT)
-        self.named: NodeKey | None = None
-        """The member that the alarm names, if there is one."""
+        self._reports: deque[tuple[float, bytes, NodeKey]] = deque(maxlen=MAX_REPORTS)
+        self.culprit: NodeKey | None = None
+        """The member that the alarm names. None while there is no alarm."""
 
-    def hear(self, sender: NodeKey, claim: bytes, now: float) -> None:
-        """A member has sent a claim that this node is dead."""
-        if all(claim != known for _, known, _ in self._heard):
-            self._heard.append((now, claim, sender))
+    def count(self, sender: NodeKey, report: bytes, now: float) -> None:
+        if all(report != known for _, known, _ in self._reports):
+            self._reports.append((now, report, sender))
 
-    def judge(self, now: float) -> bool:
-        """Count again. Returns whether `named` has changed."""
-        while self._heard and self._heard[0][0] < now - WINDOW:
-            self._heard.popleft()
-        before = self.named
-        if len(self._heard) < OFTEN and before is None:
-            return False
-        # The alarm goes on until the named member has stopped.
-        counts = Counter(sender for _, _, sender in self._heard)
-        if before is None or not counts[before]:
-            worst = max(counts, key=lambda node: (counts[node], node), default=None)
-            self.named = worst if worst is not None and counts[worst] >= OFTEN else None
-        return self.named != before
-
-    def report(self, mesh: str, members: Members, now: float) -> list[m.Alarm | m.AlarmOver]:
-        """Raise the alarm, or end it."""
-        if not self.judge(now):
+    def update(self, mesh: str, members: Members, now: float) -> list[Message]:
+        """Raise the alarm or end it. It lasts until all reports of the culprit have expired."""
+        while self._reports and self._reports[0][0] < now - REPORT_WINDOW:
+            self._reports.popleft()
+        if self.culprit is None and len(self._reports) < FALSE_REPORTS:
             return []
-        member = members.get(self.named) if self.named is not None else None
+        counts = Counter(sender for _, _, sender in self._reports)
+        if self.culprit in counts:
+            return []
+        before = self.culprit
+        self.culprit = next((sender for sender, count in counts.most_common(1) if count >= FALSE_REPORTS), None)
+        if self.culprit == before:
+            return []
+        member = members.get(self.culprit) if self.culprit is not None else None
         if member is None:
-            return [m.AlarmOver(mesh, ACCUSED)]
-        who = f"{member.record.name} {node_id(member.key)[:12]}"
-        message = f"{who} keeps telling the others that this node is dead"
+            return [m.AlarmOver(mesh, ALARM_CODE)]
+        message = f"{member.record.name} {node_id(member.key)[:12]} keeps telling the others that this node is dead"
         hint = (
             "they wait for this node's answer before they believe it again; check the network between the two, and if "
             "its program may have been changed, have an admin evict it"
         )
-        return [m.Alarm(mesh, Problem(ACCUSED, message, hint))]
+        return [m.Alarm(mesh, Problem(ALARM_CODE, message, hint))]

@@ -1,4 +1,4 @@
-"""The heartbeat: what a node says about itself every second."""
+"""The format of the heartbeat that a node sends to its observers."""
 
 from __future__ import annotations
 
@@ -8,32 +8,33 @@ from dataclasses import dataclass
 from smeg.errors import RemoteError
 
 BEAT_EVERY = 1.0
-"""seconds. When one is lost, the observer pings the member before it accuses it. More heartbeats would cost traffic in
-proportion, and find dead members no sooner."""
+"""seconds. More heartbeats would cost traffic, and find dead members no sooner: an observer pings a silent member."""
+METERED_EVERY = 60.0
+"""seconds between two heartbeats of a client on a metered line, and between two pings to it."""
 _BEAT = struct.Struct(">cQ8sII")
 BEAT_BYTES = _BEAT.size
 
 
 @dataclass(frozen=True, slots=True)
 class Beat:
-    """24 bytes, after the word that says that they are a heartbeat."""
+    """24 bytes, after the word that marks them as a heartbeat."""
 
     epoch: int
     root: bytes
     """The digest of the sender's replica."""
-    claims: int
-    """The tag of the claims that it believes."""
+    states: int
+    """The digest of the members that the sender knows to be reported dead."""
     stall: float
-    """How many seconds it stood still at most in the last minute."""
+    """The sender's longest stall within the last minute, in seconds."""
 
     def pack(self, word: bytes) -> bytes:
         stall = min(round(self.stall * 1000), 2**32 - 1)
-        return _BEAT.pack(word, self.epoch, self.root, self.claims, stall)
+        return _BEAT.pack(word, self.epoch, self.root, self.states, stall)
 
     @classmethod
     def unpack(cls, payload: bytes) -> Beat:
         """Raises `RemoteError`."""
         if len(payload) != BEAT_BYTES:
-            raise RemoteError("malformed", f"the heartbeat has {len(payload)} bytes, which is wrong")
-        _, epoch, root, claims, stall = _BEAT.unpack(payload)
-        return cls(epoch, root, claims, stall / 1000)
+            raise RemoteError("malformed", f"a heartbeat has {BEAT_BYTES} bytes, not {len(payload)}")
+        _, epoch, root, states, stall = _BEAT.unpack(payload)
+        return cls(epoch, root, states, stall / 1000)

@@ -1,10 +1,8 @@
-"""When half of the members that a node watches are silent, the node itself may be cut off. Then it looks for others.
+"""When half of the watched members are silent, this node may be on the small side of a partition. Then it pings random
+peers until enough have answered.
 
-It pings random members until enough have answered. These contacts get its news and answers, too. So the smaller side of
-a partition stays connected, although its rings lead mostly to the other side.
-
-A node that is told that it is dead also pings random members once, even if it hears everybody. Where messages are lost
-in one direction only, its neighbours may not get its answer.
+These contacts get its state updates and answers, too. So the small side stays connected, although its rings lead mostly
+to the other side. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -15,75 +13,63 @@ from smeg.documents.keys import NodeKey
 from smeg.schedule import Schedule
 
 SILENT_SHARE = 0.5
-"""The share of the watched members that has to be silent,"""
-SILENT_PATIENCE = 0.6
-"""each for this share of the patience with it."""
-PINGS = 64
+"""The share of the watched members that has to be silent."""
+SILENT_AFTER = 0.6
+"""The share of its timeout after which a member counts as silent."""
 PING_EVERY = 1.0
 """seconds between two rounds of pings."""
+PINGS = 64
 EAGER_ROUNDS = 30
 LATER_PINGS = 4
-"""pings in a round, after so many rounds without enough answers."""
+"""A round has `PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
 ENOUGH = 12
 """contacts."""
-MOST = 24
-"""contacts, including members that have found this node."""
-KEPT = 30.0
-"""seconds for which contacts are kept afterwards, because they may still be cut off."""
+MAX_CONTACTS = 24
+"""Includes the members that have found this node by their own pings."""
+CONTACTS_KEPT_FOR = 30.0
+"""seconds after the isolation has ended, because the contacts may still be isolated."""
 
 
 class Isolation:
-    """True while this node may be cut off. Times are monotonic seconds."""
-
     def __init__(self, random: Random) -> None:
         self._random = random
-        self._since: float | None = None
-        self._over_at = 0.0
+        self.since: float | None = None
+        """None while this node is not isolated."""
+        self.contacts: list[NodeKey] = []
+        self._ended_at = 0.0
         self._ping_at: float | None = None
         self._rounds = 0
-        self._contacts: dict[NodeKey, float] = {}
-
-    def __bool__(self) -> bool:
-        return self._since is not None
 
     @property
-    def contacts(self) -> list[NodeKey]:
-        return list(self._contacts)
+    def is_active(self) -> bool:
+        return self.since is not None
 
-    @property
-    def since(self) -> float | None:
-        return self._since
-
-    def consider(self, silent_share: float, now: float) -> None:
-        """Begin or end, depending on how many of the watched members are silent."""
+    def update(self, silent_share: float, now: float) -> None:
         if silent_share >= SILENT_SHARE:
-            self.begin(now)
-        elif self._since is not None:
-            self._since, self._ping_at, self._over_at = None, None, now
-        if self._since is None and self._contacts and now > self._over_at + KEPT:
-            self._contacts.clear()
+            if not self.is_active:
+                self.since, self._ping_at, self._rounds = now, now, 0
+        elif self.is_active:
+            self.since, self._ping_at, self._ended_at = None, None, now
+        elif now > self._ended_at + CONTACTS_KEPT_FOR:
+            self.contacts.clear()
 
-    def begin(self, now: float) -> None:
-        if self._since is None:
-            self._since, self._ping_at, self._rounds = now, now, 0
-
-    def add(self, key: NodeKey, now: float) -> bool:
-        """Take up a member that has answered, or is looking for others itself. Returns whether it is new."""
-        if self._since is None or key in self._contacts or len(self._contacts) >= MOST:
+    def add_contact(self, key: NodeKey) -> bool:
+        """A member has sent a ping or a pong. Returns whether it is a new contact."""
+        if not self.is_active or key in self.contacts or len(self.contacts) >= MAX_CONTACTS:
             return False
-        self._contacts[key] = now
+        self.contacts.append(key)
         return True
 
     def forget(self, key: NodeKey) -> None:
-        self._contacts.pop(key, None)
+        if key in self.contacts:
+            self.contacts.remove(key)
 
-    def pings(self, members: tuple[NodeKey, ...], schedule: Schedule) -> list[NodeKey]:
-        """The members to ping now."""
+    def to_ping(self, peers: tuple[NodeKey, ...], schedule: Schedule) -> list[NodeKey]:
         if not schedule.is_due(self._ping_at):
             return []
         self._ping_at = schedule.now + PING_EVERY
-        if len(self._contacts) >= ENOUGH:
+        if len(self.contacts) >= ENOUGH:
             return []
         self._rounds += 1
         count = PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS
-        return self._random.sample(members, min(count, len(members)))
+        return self._random.sample(peers, min(count, len(peers)))

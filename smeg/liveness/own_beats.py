@@ -1,55 +1,66 @@
-"""When this node sends heartbeats, and to which members.
+"""Decides when this node sends heartbeats, and to which observers.
 
-They go to all observers or, while nothing happens, to the sentinels only. Every second observer gets its heartbeat half
-a second after the others.
+In a quiet mesh they go to the primary observers only, and after a change to all. Every second observer gets its
+heartbeat half a second after the others. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.watched_member import APART
+from smeg.liveness.watched_member import STAGGER
 from smeg.schedule import Schedule
 
-TO_ALL = 2.5 * BEAT_EVERY
-"""seconds for which all observers get heartbeats after something has changed, so that they soon know it, too."""
-TO_ALL_AGAIN = 120.0
-"""seconds without a change after which all get one, because idle connections are closed."""
+TO_ALL_FOR = 2.5 * BEAT_EVERY
+"""seconds after a change for which all observers get heartbeats, so that they notice if they have missed it."""
+TO_ALL_EVERY = 120.0
+"""seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
+STALL_REPORTED_FOR = 60.0
+"""seconds."""
 
 
 class OwnBeats:
-    """Times are monotonic seconds."""
-
     def __init__(self, recipients: Recipients) -> None:
         self._recipients = recipients
-        self.second_half_at: float | None = None
-        """When the late observers get this heartbeat. None if there are none, or they have it."""
+        self.next_at: float | None = None
         self._second_half: tuple[NodeKey, ...] = ()
-        self._said: object = None
-        """The contents of the last heartbeats, and the observers that got them."""
+        self._second_half_at: float | None = None
+        self._last: object = None
+        """The digests in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
+        self._stall = self._stalled_at = 0.0
 
-    def is_quiet(self, known: tuple[object, ...], now: float) -> bool:
-        """Whether heartbeats need to go to the sentinels only. `known` is what they say."""
-        metered = self._recipients.is_metered
-        said = self._recipients.observers if metered else (*known, self._recipients.observers)
-        if said != self._said:
-            self._said, self._to_all_until = said, now + TO_ALL
-        elif now > self._to_all_until + TO_ALL_AGAIN and not metered:
-            self._to_all_until = now
-        return now > self._to_all_until and not self._recipients.members.with_release_1
-
-    def first_half(self, quiet: bool, now: float) -> list[NodeKey]:
-        """The members that get a heartbeat now."""
-        everybody, late = self._recipients.for_heartbeats(quiet), self._recipients.late_observers
-        self._second_half = tuple(key for key in everybody if key in late)
-        self.second_half_at = now + APART if self._second_half else None
-        return [key for key in everybody if key not in late]
+    def first_half(self, digests: tuple[bytes, int], now: float) -> list[NodeKey]:
+        """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one."""
+        is_quiet = self._is_quiet(digests, now)
+        self.next_at = now + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
+        receivers, staggered = self._recipients.for_heartbeats(is_quiet), self._recipients.staggered_observers
+        self._second_half = tuple(key for key in receivers if key in staggered)
+        self._second_half_at = now + STAGGER if self._second_half else None
+        return [key for key in receivers if key not in staggered]
 
     def second_half(self, schedule: Schedule) -> tuple[NodeKey, ...]:
-        """The late observers, when it is time for them."""
-        if not schedule.is_due(self.second_half_at):
+        """The other observers, when their time has come."""
+        if not schedule.is_due(self._second_half_at):
             return ()
-        self.second_half_at = None
+        self._second_half_at = None
         return self._second_half
+
+    def _is_quiet(self, digests: tuple[bytes, int], now: float) -> bool:
+        is_metered = self._recipients.is_metered
+        current = (None if is_metered else digests, self._recipients.observers)
+        if current != self._last:
+            self._last, self._to_all_until = current, now + TO_ALL_FOR
+        elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
+            self._to_all_until = now
+        # Observers that run release 1 expect every heartbeat.
+        return now > self._to_all_until and not self._recipients.members.with_release_1
+
+    def stalled(self, seconds: float, now: float) -> None:
+        if seconds >= self.longest_stall(now):
+            self._stall, self._stalled_at = seconds, now
+
+    def longest_stall(self, now: float) -> float:
+        """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""
+        return self._stall if now <= self._stalled_at + STALL_REPORTED_FOR else 0.0

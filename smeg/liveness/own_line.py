@@ -1,33 +1,30 @@
-"""Whether this node's own line works, which decides whether the silence of others means anything.
+"""Tests whether this node's own line works. If it does not, the silence of other members means nothing.
 
-If nobody answers, this node's line may be down. Right after it is back, everybody seems to have been silent for long.
-So an observer that misses a member also pings two others, and accuses nobody until these have answered for a while. A
-single late message proves nothing, because it may have been sent earlier."""
+An observer that misses a member also pings two others, the witnesses. It suspects nobody until these have answered for
+a while. A single answer proves nothing: the line may have come back just now, or the answer may be old.
+"""
 
 from __future__ import annotations
 
 from math import inf
 
 WITNESSES = 2
-"""other members that are pinged when one is missed."""
-BROKEN = 1.0
-"""seconds without an answer after which the line has to prove itself again."""
-ENOUGH = 1.0
-"""seconds of answers that prove it. The missing member is pinged three times meanwhile."""
+MAX_GAP = 1.0
+"""seconds without a pong after which the test starts again."""
+MIN_DURATION = 1.0
+"""seconds for which pongs have to arrive. The missed member is pinged three times meanwhile."""
 
 
 class OwnLine:
-    __slots__ = ("_answered_at", "_since")
+    __slots__ = ("_first_pong_at", "_last_pong_at")
 
     def __init__(self) -> None:
-        self._since = self._answered_at = -inf
+        self._first_pong_at = self._last_pong_at = -inf
 
-    def answered(self, now: float) -> None:
-        """A member has answered a ping."""
-        if now > self._answered_at + BROKEN:
-            self._since = now
-        self._answered_at = now
+    def pong_received(self, now: float) -> None:
+        if now > self._last_pong_at + MAX_GAP:
+            self._first_pong_at = now
+        self._last_pong_at = now
 
     def works(self, now: float) -> bool:
-        """Whether other members have answered for a while, and still do."""
-        return self._since + ENOUGH <= now <= self._answered_at + BROKEN
+        return self._first_pong_at + MIN_DURATION <= now <= self._last_pong_at + MAX_GAP

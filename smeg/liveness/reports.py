@@ -1,11 +1,14 @@
-"""Reports to other actors: the watched members, and those that are thought dead. Only changes are reported."""
+"""Makes the messages for other actors. Each is sent only if its contents have changed."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.watched_member import WatchedMember
 from smeg.model.members import Ranks
 
 
@@ -14,26 +17,31 @@ class Reports:
         self._mesh = mesh
         self._states = states
         self._version = 0
-        self._watched: tuple[NodeKey, ...] = ()
-        self._told: object = None
+        self._last_watched: tuple[NodeKey, ...] = ()
+        self._last_liveness: object = None
 
     def watched(self, watched: tuple[NodeKey, ...]) -> list[Message]:
-        """The members whose connections are evidence."""
-        if watched == self._watched:
+        if watched == self._last_watched:
             return []
-        self._watched = watched
+        self._last_watched = watched
         self._version += 1
         return [m.Watched(self._mesh, self._version, watched)]
 
-    def thought_dead(
+    def liveness(
         self, leader: NodeKey | None, epoch: int, ranks: Ranks, silent_peers: frozenset[NodeKey]
     ) -> list[Message]:
-        """`silent_peers` are the own peers that a client does not hear."""
-        told = (leader, self._states.version, ranks, silent_peers)
-        if told == self._told:
+        """`silent_peers`: on a client, those of its own peers that have timed out."""
+        current = (leader, self._states.version, ranks, silent_peers)
+        if current == self._last_liveness:
             return []
-        self._told = told
+        self._last_liveness = current
         self._version += 1
         pruned, down = self._states.pruned, interned(self._states.down)
         unheard = interned(silent_peers - pruned - down)
         return [m.LivenessChanged(self._mesh, self._version, epoch, leader, pruned, down, unheard)]
+
+    def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
+        """For the metrics: how long each watched member that is pruned now had been silent."""
+        heard_at = [member.heard_at for key, member in watched.items() if self._states.is_pruned(key)]
+        seconds = tuple(now - at for at in heard_at if at <= now)
+        return [m.Detected(self._mesh, seconds)] if seconds else []

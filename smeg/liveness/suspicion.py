@@ -1,60 +1,53 @@
-"""Members that have refuted several claims of their death get time to refute the next one before it is believed.
+"""Flap damping: a member that has refuted several reports of its death gets time to refute the next one.
 
-Nearly every claim of death is true, so it is usually believed at once. But a member with a bad line, or one that is the
-victim of lies, would lose packets with each false claim. SWIM gives this time to every member, and calls it suspicion.
+Nearly every report of a death is true, so it usually applies at once. But a member with a bad line, or one about which
+another member lies, would lose packets with each false report. SWIM gives this time to every member.
 
-It does not matter whether the claims are lies, or who sends them. So no member's word is ever ignored.
+It does not matter who sends the reports, so no member is ever ignored. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.member_states import Claim
+from smeg.liveness.member_states import StateUpdate
 from smeg.schedule import Schedule
 
-OFTEN = 3
-"""refuted claims, after which the next one waits,"""
-WINDOW = 3600.0
-"""if they came within so many seconds."""
-AT_ONCE = 2.0
-"""seconds that a claim waits. A live member refutes it in that time."""
+FLAPS = 3
+FLAP_WINDOW = 3600.0
+"""A member flaps if it has refuted `FLAPS` reports within `FLAP_WINDOW` seconds."""
+HOLD_TIME = 2.0
+"""seconds for which a report is held back. A live member refutes it in that time."""
 
 
-class Suspicion:
+class FlapDamping:
     def __init__(self) -> None:
-        self._refuted: dict[NodeKey, tuple[float, ...]] = {}
-        """When each member refuted the latest claims about it, at most `OFTEN` times."""
-        self._waiting: dict[NodeKey, tuple[float, Claim]] = {}
-        """By member: the claim that waits, and until when. The oldest is the first."""
+        self._refuted_at: dict[NodeKey, tuple[float, ...]] = {}
+        self._held: dict[NodeKey, tuple[float, StateUpdate]] = {}
+        """By member: until when a report is held back, and the report."""
 
-    def refuted(self, member: NodeKey, now: float) -> None:
-        """A member was claimed to be dead just now, and is alive."""
-        self._refuted[member] = (*self._refuted.get(member, ()), now)[-OFTEN:]
+    def count_refutation(self, member: NodeKey, now: float) -> None:
+        self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]
 
-    def hear(self, member: NodeKey) -> None:
-        """A member has shown that it is alive, so earlier claims do not count."""
-        self._waiting.pop(member, None)
+    def is_flapping(self, member: NodeKey, now: float) -> bool:
+        times = self._refuted_at.get(member, ())
+        return len(times) == FLAPS and times[0] > now - FLAP_WINDOW
+
+    def hold(self, update: StateUpdate, now: float) -> None:
+        self._held[update.member] = (now + HOLD_TIME, update)
+
+    def is_held(self, member: NodeKey) -> bool:
+        return member in self._held
+
+    def cancel(self, member: NodeKey) -> None:
+        self._held.pop(member, None)
+
+    def take_expired(self, schedule: Schedule) -> list[StateUpdate]:
+        """The reports that were not refuted in time."""
+        expired = [update for until, update in self._held.values() if schedule.is_due(until)]
+        for update in expired:
+            del self._held[update.member]
+        return expired
 
     def forget(self, member: NodeKey) -> None:
-        """Drop what is known about a former member."""
-        self.hear(member)
-        self._refuted.pop(member, None)
-
-    def is_due(self, member: NodeKey, now: float) -> bool:
-        """Whether claims about this member have to wait."""
-        refuted = self._refuted.get(member, ())
-        return len(refuted) == OFTEN and refuted[0] > now - WINDOW
-
-    def __contains__(self, member: NodeKey) -> bool:
-        """Whether a claim about this member waits."""
-        return member in self._waiting
-
-    def wait(self, claim: Claim, now: float) -> None:
-        self._waiting[claim.member] = (now + AT_ONCE, claim)
-
-    def unanswered(self, schedule: Schedule) -> list[Claim]:
-        """The claims that have waited for long enough."""
-        found = [claim for until, claim in self._waiting.values() if schedule.is_due(until)]
-        for claim in found:
-            del self._waiting[claim.member]
-        return found
+        self.cancel(member)
+        self._refuted_at.pop(member, None)

@@ -5,8 +5,8 @@ the path to it is down. If a connection can be made, the member is simply back. 
 by itself, and neither does anything that happens while there is another connection with the member. Clients are never
 dialled.
 
-This file is told what happens to connections, and says whom to dial and what to report. It does no input or output.
-Times are monotonic seconds.
+The Gossip actor reports what happens to connections, and gets back whom to dial and what to report. This file does no
+input or output. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.membership.switchboard import Switchboard
 
-AGAIN = (1.0, 2.0)
+RETRY = (1.0, 2.0)
 """The range of random seconds between two attempts to reach a watched member."""
-SOON = (0.03, 0.08)
+QUICK_RETRY = (0.03, 0.08)
 """The same after a connection was accepted and came to nothing. A process that is being killed loses its connections a
 moment before it stops listening."""
-SOON_TRIES = 4
+QUICK_RETRIES = 4
 """How many such attempts follow the end of one connection."""
-REMEMBERED = 2048
-"""members for which is remembered where and when they were reached or tried last."""
+MAX_HISTORIES = 2048
+"""members whose last endpoint and last attempt are remembered."""
 
 
 class Outcome(Enum):
@@ -39,7 +39,7 @@ class Outcome(Enum):
     """The host is up, and nobody listens there."""
     SILENT = "silent"
     """Nothing came back."""
-    TAKEN = "taken"
+    ACCEPTED = "accepted"
     """The connection was accepted, but the handshake failed."""
     UNTRIED = "untried"
     """It could not be tried."""
@@ -47,32 +47,30 @@ class Outcome(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Redial:
-    """Dial the member with this CURVE key at once, at `place` first if there is one."""
+    """Dial the member with this CURVE key at once, beginning at the endpoint `first` if there is one."""
 
     curve: bytes
     endpoints: tuple[Endpoint, ...]
-    place: Endpoint | None
+    first: Endpoint | None
 
 
 @dataclass(slots=True)
-class _Trial:
+class _Outage:
     """A watched member without a connection."""
 
-    again: float
-    """When it is dialled next."""
+    retry_at: float
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints that are dialled."""
     outcomes: dict[Endpoint, Outcome] = field(default_factory=dict)
     """The results of this round."""
-    soon: int = SOON_TRIES
-    """How many early attempts are left."""
+    quick_retries: int = QUICK_RETRIES
 
 
 @dataclass(slots=True)
-class _Memory:
-    place: Endpoint | None = None
+class _History:
+    endpoint: Endpoint | None = None
     """The endpoint at which it was last reached, or its host answered."""
-    tried: float | None = None
+    dialled_at: float | None = None
 
 
 class WatchedLinks:
@@ -80,12 +78,12 @@ class WatchedLinks:
         self._switchboard = switchboard
         self._random = random
         self._watched: dict[str, frozenset[NodeKey]] = {}
-        self._trials: dict[bytes, _Trial] = {}
-        self._memories: OrderedDict[bytes, _Memory] = OrderedDict()
+        self._outages: dict[bytes, _Outage] = {}
+        self._histories: OrderedDict[bytes, _History] = OrderedDict()
 
     # Watched members.
 
-    def watch(self, message: m.Watched) -> None:
+    def set_watched(self, message: m.Watched) -> None:
         """All watched members of one mesh. The last message counts, whatever its version: a restarted actor counts from
         one again."""
         self._watched[message.mesh] = frozenset(message.members)
@@ -96,10 +94,10 @@ class WatchedLinks:
         self._drop_unwatched()
 
     def _drop_unwatched(self) -> None:
-        for curve in [curve for curve in self._trials if not self._watchers(curve)]:
-            del self._trials[curve]
+        for curve in [curve for curve in self._outages if not self._watched_as(curve)]:
+            del self._outages[curve]
 
-    def _watchers(self, curve: bytes) -> list[tuple[str, NodeKey]]:
+    def _watched_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
         """The meshes in which the holder of this CURVE key is watched, and its node key there."""
         nobody: frozenset[NodeKey] = frozenset()
         holders = self._switchboard.members_with(curve)
@@ -107,57 +105,59 @@ class WatchedLinks:
 
     # Connections.
 
-    def parted(self, curve: bytes, now: float) -> None:
+    def disconnected(self, curve: bytes, now: float) -> None:
         """The last connection with this member has ended, and this node did not close it."""
-        if curve in self._trials or not self._watchers(curve) or not self._switchboard.endpoints_of(curve):
+        if curve in self._outages or not self._watched_as(curve) or not self._switchboard.endpoints_of(curve):
             return
-        tried = self._memory(curve).tried
+        dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
-        soon = tried is not None and now < tried + AGAIN[0]
-        self._trials[curve] = _Trial(now + self._wait() if soon else now)
+        just_dialled = dialled_at is not None and now < dialled_at + RETRY[0]
+        self._outages[curve] = _Outage(now + self._retry_delay() if just_dialled else now)
 
     def reached(self, curve: bytes) -> None:
         """There is a connection with this member, whoever made it."""
-        self._trials.pop(curve, None)
+        self._outages.pop(curve, None)
 
-    def connected(self, curve: bytes, place: Endpoint) -> list[m.LinkRestored]:
+    def connected(self, curve: bytes, endpoint: Endpoint) -> list[m.LinkRestored]:
         """This node has connected to a member. Returns a report if the member had been lost."""
-        self._memory(curve).place = place
-        restored = self._watchers(curve) if curve in self._trials else []
+        self._history(curve).endpoint = endpoint
+        restored = self._watched_as(curve) if curve in self._outages else []
         self.reached(curve)
         return [m.LinkRestored(mesh, member) for mesh, member in restored]
 
-    def tried(self, curve: bytes, place: Endpoint, outcome: Outcome, now: float) -> list[m.LinkRefused | m.LinkSilent]:
+    def attempt_failed(
+        self, curve: bytes, endpoint: Endpoint, outcome: Outcome, now: float
+    ) -> list[m.LinkRefused | m.LinkSilent]:
         """Dialling one endpoint has failed, and there is no other connection. Returns the evidence, if it is any."""
-        trial = self._trials.get(curve)
-        if trial is None:
+        outage = self._outages.get(curve)
+        if outage is None:
             return []
-        if outcome is Outcome.TAKEN and trial.soon:
-            trial.soon -= 1
-            trial.again = min(trial.again, now + self._random.uniform(*SOON))
-        memory = self._memory(curve)
-        if memory.place is None:
-            outcome = self._of_all(trial, place, outcome)
+        if outcome is Outcome.ACCEPTED and outage.quick_retries:
+            outage.quick_retries -= 1
+            outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY))
+        history = self._history(curve)
+        if history.endpoint is None:
+            outcome = self._combined(outage, endpoint, outcome)
             if outcome is not Outcome.REFUSED:
                 return []
-            memory.place = place
-        elif place != memory.place:
+            history.endpoint = endpoint
+        elif endpoint != history.endpoint:
             return []
         match outcome:
             case Outcome.REFUSED:
-                return [m.LinkRefused(mesh, member) for mesh, member in self._watchers(curve)]
+                return [m.LinkRefused(mesh, member) for mesh, member in self._watched_as(curve)]
             case Outcome.SILENT:
-                return [m.LinkSilent(mesh, member) for mesh, member in self._watchers(curve)]
+                return [m.LinkSilent(mesh, member) for mesh, member in self._watched_as(curve)]
         return []
 
-    def _of_all(self, trial: _Trial, place: Endpoint, outcome: Outcome) -> Outcome:
+    def _combined(self, outage: _Outage, endpoint: Endpoint, outcome: Outcome) -> Outcome:
         """The result for a member that this node has never reached itself: `REFUSED` when all endpoints have been tried
         and every answer was a refusal."""
-        trial.outcomes[place] = outcome
-        if not trial.endpoints or any(endpoint not in trial.outcomes for endpoint in trial.endpoints):
+        outage.outcomes[endpoint] = outcome
+        if not outage.endpoints or any(each not in outage.outcomes for each in outage.endpoints):
             return Outcome.UNTRIED
-        outcomes, trial.outcomes = set(trial.outcomes.values()), {}
-        if Outcome.TAKEN in outcomes or Outcome.REFUSED not in outcomes:
+        outcomes, outage.outcomes = set(outage.outcomes.values()), {}
+        if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
             return Outcome.UNTRIED
         return Outcome.REFUSED
 
@@ -166,39 +166,39 @@ class WatchedLinks:
     def due(self, now: float) -> list[Redial]:
         """The members to dial now. Each comes again later, until it is reached or no longer watched."""
         found = []
-        for curve in [curve for curve, trial in self._trials.items() if now >= trial.again]:
+        for curve in [curve for curve, outage in self._outages.items() if now >= outage.retry_at]:
             endpoints = self._switchboard.endpoints_of(curve)
-            if not endpoints or not self._watchers(curve):
-                del self._trials[curve]
+            if not endpoints or not self._watched_as(curve):
+                del self._outages[curve]
                 continue
-            self._trials[curve].again = now + self._wait()
-            memory = self._memory(curve)
-            memory.tried = now
-            found.append(Redial(curve, endpoints, memory.place))
+            self._outages[curve].retry_at = now + self._retry_delay()
+            history = self._history(curve)
+            history.dialled_at = now
+            found.append(Redial(curve, endpoints, history.endpoint))
         return found
 
-    def trying(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+    def set_dialled_endpoints(self, curve: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """The endpoints that are really dialled for a `Redial`, spelled as they will be in the results."""
-        if trial := self._trials.get(curve):
-            trial.endpoints = endpoints
-            memory = self._memory(curve)
-            if endpoints and memory.place not in endpoints:
+        if outage := self._outages.get(curve):
+            outage.endpoints = endpoints
+            history = self._history(curve)
+            if endpoints and history.endpoint not in endpoints:
                 # It has moved: answers at the old endpoint say nothing about it.
-                memory.place = None
+                history.endpoint = None
 
     def next_deadline(self) -> float | None:
         """When to call `due` next."""
-        return min((trial.again for trial in self._trials.values()), default=None)
+        return min((outage.retry_at for outage in self._outages.values()), default=None)
 
-    def _wait(self) -> float:
-        return self._random.uniform(*AGAIN)
+    def _retry_delay(self) -> float:
+        return self._random.uniform(*RETRY)
 
-    def _memory(self, curve: bytes) -> _Memory:
-        memory = self._memories.get(curve)
-        if memory is None:
-            memory = self._memories[curve] = _Memory()
-            if len(self._memories) > REMEMBERED:
-                self._memories.popitem(last=False)
+    def _history(self, curve: bytes) -> _History:
+        history = self._histories.get(curve)
+        if history is None:
+            history = self._histories[curve] = _History()
+            if len(self._histories) > MAX_HISTORIES:
+                self._histories.popitem(last=False)
         else:
-            self._memories.move_to_end(curve)
-        return memory
+            self._histories.move_to_end(curve)
+        return history

@@ -5,14 +5,14 @@ On each ring, the peers are ordered by a different hash of their keys.
 - On each of the eight rings, a peer is watched by the live peer before it.
 - News is flooded to the neighbours on the first three rings, in both directions. The graph of all neighbours is an
   expander: a flood reaches everybody in about log N hops, and the number of neighbours of each node is limited.
-- Nobody can dial a client. So it connects to the first live peers after its own place on the first two rings, and these
-  peers watch it.
+- Nobody can dial a client. So it connects to the first live peers after its own position on the first two rings, and
+  these peers watch it.
 
-Dead peers keep their places and are skipped. So a death changes only the neighbours of the dead peer.
+Dead peers keep their positions and are skipped. So a death changes only the neighbours of the dead peer.
 
 The traffic of clients is distributed in another way, because the peers should get equal shares. If each client took the
-first peer after a single place, the busiest of ten peers would carry nearly three times the mean. So a client looks
-from `PROBES` places, and takes the peer that is nearest to any of them (multi-probe consistent hashing: Appleton and
+first peer after a single position, the busiest of ten peers would carry nearly three times the mean. So a client has
+`PROBES` positions, and takes the peer that is nearest to any of them (multi-probe consistent hashing: Appleton and
 O'Reilly, 2015, arXiv:1505.00062). When a peer comes or goes, only the clients that it gets or had are moved, as with
 rendezvous hashing. But a client does not have to look at all peers.
 """
@@ -35,62 +35,64 @@ CLIENT_PEERS = 2
 PROBES = 24
 FAVOURITES = 3
 """The number of peers that are remembered for each client, in the order in which it prefers them."""
-_PLACE_BYTES = 8
-_CIRCLE = 1 << 8 * _PLACE_BYTES
+_POSITION_BYTES = 8
+_CIRCLE = 1 << 8 * _POSITION_BYTES
 _FEW = 0.1
 """If a larger share of the keys differs, rings are made from scratch instead of being changed."""
 NOBODY: frozenset[NodeKey] = frozenset()
 
 
 def places(key: NodeKey) -> list[int]:
-    """The places of a key on all rings: 64 bits each, from one BLAKE2b hash."""
-    digest = _places(key)
-    return [int.from_bytes(digest[at : at + _PLACE_BYTES], "big") for at in range(0, len(digest), _PLACE_BYTES)]
+    """The positions of a key on all rings: 64 bits each, from one BLAKE2b hash."""
+    digest = _hashes(key)
+    return [int.from_bytes(digest[at : at + _POSITION_BYTES], "big") for at in range(0, len(digest), _POSITION_BYTES)]
 
 
-def _places(key: NodeKey) -> bytes:
-    return blake2b(key, digest_size=RINGS * _PLACE_BYTES, person=b"smeg-rings").digest()
+def _hashes(key: NodeKey) -> bytes:
+    return blake2b(key, digest_size=RINGS * _POSITION_BYTES, person=b"smeg-rings").digest()
 
 
 def probes(key: NodeKey) -> list[int]:
-    """The places on the first ring from which a client looks for the peer that carries its traffic."""
+    """The positions on the first ring from which a client looks for the peer that carries its traffic."""
     found: list[int] = []
     for number in range(PROBES // RINGS):
-        digest = blake2b(key, digest_size=RINGS * _PLACE_BYTES, salt=bytes([number]), person=b"smeg-probes").digest()
-        found += [int.from_bytes(digest[at : at + _PLACE_BYTES], "big") for at in range(0, len(digest), _PLACE_BYTES)]
+        digest = blake2b(key, digest_size=RINGS * _POSITION_BYTES, salt=bytes([number]), person=b"smeg-probes").digest()
+        found += [
+            int.from_bytes(digest[at : at + _POSITION_BYTES], "big") for at in range(0, len(digest), _POSITION_BYTES)
+        ]
     return found
 
 
 class _Ring:
-    """Keys in the order of one ring, and their places. Of two keys at the same place, the lower comes first."""
+    """Keys in the order of one ring, and their positions. Of two keys at the same position, the lower comes first."""
 
-    __slots__ = ("keys", "places")
+    __slots__ = ("keys", "positions")
 
-    def __init__(self, places: array[int], keys: list[NodeKey]) -> None:
-        self.places = places
+    def __init__(self, positions: array[int], keys: list[NodeKey]) -> None:
+        self.positions = positions
         self.keys = keys
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...], found: array[int]) -> _Ring:
-        """Make a ring of sorted keys. `found` has their places."""
+        """Make a ring of sorted keys. `found` has their positions."""
         order = sorted(range(len(keys)), key=found.__getitem__)
         return cls(array("Q", map(found.__getitem__, order)), [keys[index] for index in order])
 
-    def change(self, come: Iterable[tuple[int, NodeKey]], gone: Iterable[tuple[int, NodeKey]]) -> _Ring:
-        """A ring with the keys `come` added and `gone` removed."""
-        made = _Ring(self.places[:], self.keys[:])
-        for place, key in gone:
-            at = made._seat(place, key)
-            del made.places[at], made.keys[at]
-        for place, key in come:
-            at = made._seat(place, key)
-            made.places.insert(at, place)
+    def change(self, added: Iterable[tuple[int, NodeKey]], removed: Iterable[tuple[int, NodeKey]]) -> _Ring:
+        """A changed copy. Each key comes with its position."""
+        made = _Ring(self.positions[:], self.keys[:])
+        for position, key in removed:
+            at = made._index(position, key)
+            del made.positions[at], made.keys[at]
+        for position, key in added:
+            at = made._index(position, key)
+            made.positions.insert(at, position)
             made.keys.insert(at, key)
         return made
 
-    def _seat(self, place: int, key: NodeKey) -> int:
-        at = bisect_left(self.places, place)
-        while at < len(self.keys) and self.places[at] == place and self.keys[at] < key:
+    def _index(self, position: int, key: NodeKey) -> int:
+        at = bisect_left(self.positions, position)
+        while at < len(self.keys) and self.positions[at] == position and self.keys[at] < key:
             at += 1
         return at
 
@@ -100,21 +102,21 @@ _Table = tuple[_Ring, ...]
 
 
 def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...], _Table] | None) -> _Table:
-    """Place these keys on the first `width` rings. `near` has similar keys with their rings, which makes this
+    """Put these keys on the first `width` rings. `near` has similar keys with their rings, which makes this
     faster."""
     before, rings = near or ((), ())
     if keys == before:
         return rings
     if not keys:
         return ()
-    come, gone = set(keys).difference(before), set(before).difference(keys)
-    if len(come) + len(gone) > len(before) * _FEW:
-        # One array for all places. Thousands of lists of numbers would leave gaps in memory that nothing else fills.
-        rows = array("Q", b"".join(map(_places, keys)))
+    added, removed = set(keys).difference(before), set(before).difference(keys)
+    if len(added) + len(removed) > len(before) * _FEW:
+        # One array for all positions. Thousands of lists of numbers would leave gaps in memory that nothing else fills.
+        rows = array("Q", b"".join(map(_hashes, keys)))
         if sys.byteorder == "little":
             rows.byteswap()
         return tuple(_Ring.of(keys, rows[number::RINGS]) for number in range(width))
-    more, less = ([(places(key), key) for key in some] for some in (come, gone))
+    more, less = ([(places(key), key) for key in some] for some in (added, removed))
     return tuple(
         ring.change([(at[number], key) for at, key in more], [(at[number], key) for at, key in less])
         for number, ring in enumerate(rings)
@@ -133,9 +135,11 @@ class Rings:
         self._peers = peers
         self._clients = clients
         self._rings: _Table = _table(peers, RINGS, None if near is None else (near._peers, near._rings))
-        self._hanging: _Table = _table(clients, CLIENT_PEERS, None if near is None else (near._clients, near._hanging))
-        self._seats: dict[NodeKey, tuple[int, ...]] = {}
-        """For each key that was asked about: on each ring, the index of the first peer at or after its place."""
+        self._client_rings: _Table = _table(
+            clients, CLIENT_PEERS, None if near is None else (near._clients, near._client_rings)
+        )
+        self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
+        """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
         self._favourites: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
 
@@ -159,22 +163,22 @@ class Rings:
         return self._clients
 
     def is_peer(self, key: NodeKey) -> bool:
-        return _holds(self._peers, key)
+        return _contains(self._peers, key)
 
-    def _seat(self, key: NodeKey) -> tuple[int, ...]:
-        seats = self._seats.get(key)
-        if seats is None:
+    def _indexes(self, key: NodeKey) -> tuple[int, ...]:
+        indexes = self._index_cache.get(key)
+        if indexes is None:
             found = zip(self._rings, places(key), strict=False)
-            seats = self._seats[key] = tuple(bisect_left(ring.places, place) for ring, place in found)
-        return seats
+            indexes = self._index_cache[key] = tuple(bisect_left(ring.positions, position) for ring, position in found)
+        return indexes
 
-    def _after(self, ring: int, seat: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
-        """The first peer after a place on a ring."""
-        return self._walk(ring, seat, 1, skip, without)
+    def _after(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
+        """The first peer after a position on a ring."""
+        return self._walk(ring, index, 1, skip, without)
 
-    def _before(self, ring: int, seat: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
-        """The first peer before a place on a ring."""
-        return self._walk(ring, seat - 1, -1, skip, without)
+    def _before(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
+        """The first peer before a position on a ring."""
+        return self._walk(ring, index - 1, -1, skip, without)
 
     def _walk(
         self, ring: int, at: int, step: int, skip: Container[NodeKey], without: tuple[NodeKey, ...]
@@ -192,7 +196,7 @@ class Rings:
         its peers."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
-        behind = [self._after(ring, seat, skip, key) for ring, seat in enumerate(self._seat(key))]
+        behind = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
         return _distinct([*behind, *self.hanging(key, skip)])
 
     def observers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
@@ -200,22 +204,24 @@ class Rings:
         ring, a client by its peers."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
-        return _distinct([self._before(ring, seat, skip, key) for ring, seat in enumerate(self._seat(key))])
+        return _distinct([self._before(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))])
 
     def neighbours(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The members to which a node floods news, in a fixed order, without the node itself."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
-        own = self._seat(key)[:FLOOD_RINGS]
-        beside = [walk(ring, seat, skip, key) for ring, seat in enumerate(own) for walk in (self._after, self._before)]
+        own = self._indexes(key)[:FLOOD_RINGS]
+        beside = [
+            walk(ring, index, skip, key) for ring, index in enumerate(own) for walk in (self._after, self._before)
+        ]
         return _distinct([*beside, *self.hanging(key, skip)])
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The peers to which a client connects: on each of two rings the first one after its place. They are
+        """The peers to which a client connects: on each of two rings the first one after its position. They are
         distinct."""
         found: list[NodeKey] = []
-        for ring, seat in enumerate(self._seat(key)[:CLIENT_PEERS]):
-            peer = self._after(ring, seat, skip, key, *found)
+        for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
+            peer = self._after(ring, index, skip, key, *found)
             if peer is not None:
                 found.append(peer)
         return found
@@ -232,20 +238,20 @@ class Rings:
         return found
 
     def _nearest(self, client: NodeKey, most: int, skip: Container[NodeKey]) -> tuple[NodeKey, ...]:
-        """The peers that are nearest, on the first ring, after any of the places from which the client looks."""
+        """The peers that are nearest, on the first ring, after any of the positions from which the client looks."""
         found: list[tuple[int, NodeKey]] = []
-        for place in probes(client) if self._rings else ():
+        for position in probes(client) if self._rings else ():
             ring = self._rings[0]
-            seat, count = bisect_left(ring.places, place), len(ring.keys)
-            for at in range(seat, seat + count):
-                way = (ring.places[at % count] - place) % _CIRCLE
-                if len(found) == most and way >= found[-1][0]:
+            index, count = bisect_left(ring.positions, position), len(ring.keys)
+            for at in range(index, index + count):
+                distance = (ring.positions[at % count] - position) % _CIRCLE
+                if len(found) == most and distance >= found[-1][0]:
                     break
                 key = ring.keys[at % count]
                 if key not in skip:
                     others = [near for near in found if near[1] != key]
                     mine = [near for near in found if near[1] == key]
-                    found = sorted([*others, min([*mine, (way, key)])])[:most]
+                    found = sorted([*others, min([*mine, (distance, key)])])[:most]
         return tuple(key for _, key in found)
 
     def hanging(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
@@ -253,17 +259,17 @@ class Rings:
         if not self._clients:
             return []
         near: list[NodeKey] = []
-        for ring, place in enumerate(places(peer)[:CLIENT_PEERS]):
+        for ring, position in enumerate(places(peer)[:CLIENT_PEERS]):
             # A client whose first peer is the same on both rings takes the next peer on the second one. So this looks
             # at all clients between the second live peer before this one and this one.
-            first = self._before(ring, self._seat(peer)[ring], skip, peer)
-            second = first and self._before(ring, self._seat(first)[ring], skip, peer, first)
-            near += self._between(ring, places(second)[ring], place) if second else self._clients
+            first = self._before(ring, self._indexes(peer)[ring], skip, peer)
+            second = first and self._before(ring, self._indexes(first)[ring], skip, peer, first)
+            near += self._between(ring, places(second)[ring], position) if second else self._clients
         return sorted(key for key in dict.fromkeys(near) if key not in skip and peer in self.upstream(key, skip))
 
     def _between(self, ring: int, low: int, high: int) -> list[NodeKey]:
-        """The clients at places from `low` to `high`. The range may wrap around the end of the ring."""
-        held, keys = self._hanging[ring].places, self._hanging[ring].keys
+        """The clients at positions from `low` to `high`. The range may wrap around the end of the ring."""
+        held, keys = self._client_rings[ring].positions, self._client_rings[ring].keys
         start, end = bisect_left(held, low), bisect_left(held, high + 1)
         return keys[start:end] if low <= high else keys[start:] + keys[:end]
 
@@ -272,6 +278,6 @@ def _distinct(keys: list[NodeKey | None]) -> list[NodeKey]:
     return [key for key in dict.fromkeys(keys) if key is not None]
 
 
-def _holds(keys: tuple[NodeKey, ...], key: NodeKey) -> bool:
+def _contains(keys: tuple[NodeKey, ...], key: NodeKey) -> bool:
     at = bisect_left(keys, key)
     return at < len(keys) and keys[at] == key

@@ -20,7 +20,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.liveness.core import ARRANGE_AGAIN, Heartbeat
+from smeg.liveness.core import UPDATE_EVERY, Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import Refresh
 from smeg.model.members import Members, Ranks
@@ -87,15 +87,15 @@ def ranks(size: int) -> Ranks:
 
 def refresh_of(known: Ranks, answered: Iterable[int] = (), epoch: int = 7, own: NodeKey | None = None) -> Refresh:
     """The refresh of a node that has heard the answers of these ranks."""
-    made = Refresh(own or NodeKey(b"nobody".ljust(32)), HB, Random(1))
-    made.meet(known, known)
+    made = Refresh(own or NodeKey(b"nobody".ljust(32)), HB)
+    made.set_members(known, known)
     made.enter(epoch, 0.0)
     for rank in answered:
-        made.vouch(known.keys[rank], epoch)
+        made.add_answer(known.keys[rank], epoch)
     return made
 
 
-class Watcher:
+class OneCore:
     """The core of the node `own`, and the messages that it has sent."""
 
     def __init__(
@@ -107,25 +107,25 @@ class Watcher:
     ) -> None:
         self.core = Heartbeat(MESH.id, own, detection, Random(seed))
         self.now = 100.0
-        self.said: list[Message] = []
+        self.emitted: list[Message] = []
         self.liveness: m.LivenessChanged | None = None
         self._take(self.core.begin(self.now))
-        self.tell(changed(known))
+        self.deliver(changed(known))
 
     def _take(self, out: Iterable[Message]) -> None:
         for message in out:
-            self.said.append(message)
+            self.emitted.append(message)
             if isinstance(message, m.LivenessChanged):
                 self.liveness = message
 
-    def tell(self, *messages: Message) -> None:
+    def deliver(self, *messages: Message) -> None:
         """Deliver these messages together, as an actor does with everything in its inbox."""
         for message in messages:
             self._take(self.core.handle(message, self.now))
         self._take(self.core.settle(self.now))
 
-    def hear(self, payload: bytes, sender: NodeKey = FIRST) -> None:
-        self.tell(received(sender, payload))
+    def receive(self, payload: bytes, sender: NodeKey = FIRST) -> None:
+        self.deliver(received(sender, payload))
 
     def pass_time(self, seconds: float) -> None:
         """Wake the core at each of its deadlines, as an actor does."""
@@ -134,7 +134,7 @@ class Watcher:
             rings += 1
             assert rings < 10_000, "a deadline stays in the past"
             self.now = max(self.now, due)
-            self.tell(m.Tick())
+            self.deliver(m.Tick())
         self.now = end
 
     @property
@@ -156,18 +156,18 @@ class Watcher:
     def _thinks(self) -> m.LivenessChanged:
         """The node's current view of the members. If a change is not worked out yet, time passes until it is."""
         due = self.core.next_deadline()
-        if due is not None and due <= self.now + ARRANGE_AGAIN:
-            self.pass_time(ARRANGE_AGAIN)
+        if due is not None and due <= self.now + UPDATE_EVERY:
+            self.pass_time(UPDATE_EVERY)
         assert self.liveness is not None
         return self.liveness
 
     @property
     def epochs(self) -> list[int]:
-        return [message.epoch for message in self.said if isinstance(message, m.EpochSeen)]
+        return [message.epoch for message in self.emitted if isinstance(message, m.EpochSeen)]
 
     def sent(self, word: Word | None = None) -> list[tuple[NodeKey, bytes]]:
         """Pairs of receiver and payload."""
-        return [(to, payload) for to, payload in sent(self.said) if word is None or payload[:1] == word.value]
+        return [(to, payload) for to, payload in sent(self.emitted) if word is None or payload[:1] == word.value]
 
     def sent_to(self) -> set[NodeKey]:
         return {to for to, _ in self.sent()}
@@ -186,11 +186,11 @@ def sent(messages: Iterable[Message]) -> Iterator[tuple[NodeKey, bytes]]:
                 yield to, message.payload
 
 
-def run_epochs(watcher: Watcher, epochs: Iterable[int], *silent: NodeKey) -> None:
+def run_epochs(node: OneCore, epochs: Iterable[int], *silent: NodeKey) -> None:
     """These epochs arrive, one interval apart, and all members but the silent ones answer each."""
     for epoch in epochs:
-        watcher.hear(refresh(epoch, {epoch: all_but(*silent)}))
-        watcher.pass_time(HB)
+        node.receive(refresh(epoch, {epoch: all_but(*silent)}))
+        node.pass_time(HB)
 
 
 class Bench:
@@ -219,9 +219,9 @@ class Bench:
         """Pairs of observer and subject, and when the observer first thought the subject dead."""
         self.sent: dict[bytes, int] = {}
         """The number of messages sent, by their word."""
-        self.said_to: Counter[NodeKey] = Counter()
+        self.sent_to: Counter[NodeKey] = Counter()
         """The number of messages sent to each member, whether they arrive or not."""
-        self.heard: list[tuple[float, NodeKey, bytes]] = []
+        self.delivered: list[tuple[float, NodeKey, bytes]] = []
         """Time, receiver and payload of every delivered message except heartbeats."""
         self._make: Callable[[NodeKey], Heartbeat] = lambda key: Heartbeat(
             MESH.id, key, detection or Detection(), Random(self.random.random())
@@ -251,7 +251,7 @@ class Bench:
         self._armed.pop(key, None)
         core = self.cores[key] = self._make(key)
         self._take(key, core.begin(self.now))
-        self.tell(key, changed(self.known if known is None else known))
+        self.deliver(key, changed(self.known if known is None else known))
 
     def kill(self, *keys: NodeKey) -> None:
         """The whole host dies: nothing answers any more."""
@@ -270,7 +270,7 @@ class Bench:
             if key in watched and observer not in self.dead:
                 self._at(self.now + 0.1, observer, m.LinkSilent(MESH.id, key))
 
-    def part(self, side: Iterable[NodeKey]) -> None:
+    def partition(self, side: Iterable[NodeKey]) -> None:
         """Drop all messages between these members and the others."""
         those = set(side)
         self._cut = lambda one, other: (one in those) != (other in those)
@@ -283,11 +283,6 @@ class Bench:
         """Drop all messages to and from these members."""
         self._cut = lambda one, other: one in keys or other in keys
 
-    def mute(self, side: Iterable[NodeKey]) -> None:
-        """Drop all messages from these members to the others. The other direction works."""
-        those = set(side)
-        self._cut = lambda one, other: one in those and other not in those
-
     def heal(self) -> None:
         self._cut = lambda one, other: False
 
@@ -295,7 +290,7 @@ class Bench:
         """The process of this node stands still. Messages that arrive meanwhile wait."""
         self._asleep[key] = self.now + seconds
 
-    def tell(self, key: NodeKey, message: Message) -> None:
+    def deliver(self, key: NodeKey, message: Message) -> None:
         core = self.cores[key]
         self._take(key, core.handle(message, self.now))
         self._take(key, core.settle(self.now))
@@ -324,10 +319,10 @@ class Bench:
             if isinstance(message, m.Tick) and (self._armed.get(key) or at) > at:
                 continue
             if isinstance(message, m.Received) and message.payload[:1] != Word.BEAT.value:
-                self.heard.append((self.now, key, message.payload))
+                self.delivered.append((self.now, key, message.payload))
             if isinstance(message, m.Tick):
                 self._armed[key] = None
-            self.tell(key, message)
+            self.deliver(key, message)
         self.now = end
         return until is not None and until()
 
@@ -344,7 +339,7 @@ class Bench:
         """Whether all live members think exactly these members dead."""
         return all(self.silent(key) == frozenset(silent) for key in self.living)
 
-    def wrongly(self) -> set[NodeKey]:
+    def false_deaths(self) -> set[NodeKey]:
         """The live members that somebody has ever thought dead."""
         return {subject for _, subject in self.condemned if subject not in self.dead}
 
@@ -366,7 +361,7 @@ class Bench:
                 self._at(self.now + 0.2, key, m.HostAnswers(MESH.id, message.member))
         for to, payload in sent(messages):
             self.sent[payload[:1]] = self.sent.get(payload[:1], 0) + 1
-            self.said_to[to] += 1
+            self.sent_to[to] += 1
             self._dialled.add((key, to))
             if payload[:1] in self.lost.get((key, to), ()):
                 continue

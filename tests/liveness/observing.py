@@ -1,6 +1,5 @@
-"""A single failure detector, driven by hand: a test decides which members it hears, and sees which ones it accuses.
-
-Time is virtual, and the keys have known places on the rings. Nothing here checks anything.
+"""One observer among thirty peers, driven by hand: a test decides which members are silent, and sees which ones the
+observer suspects. Nothing here checks anything.
 """
 
 from __future__ import annotations
@@ -8,59 +7,58 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.failure_detector import Accusation, FailureDetector
-from smeg.liveness.member_states import Claim, Kind, MemberStates
-from smeg.model.rings import RINGS, Rings
-from smeg.schedule import Schedule
+from smeg.liveness.beat import Beat
+from smeg.liveness.detection import Detection
+from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.probes import NEWCOMER_GRACE
+from smeg.model.rings import RINGS
+from smeg.wire import Word, pack, unpack
+from tests.liveness.liveness_bench import OneCore, members, received
 
-T = 3.0
-"""seconds: the shortest patience."""
-KEYS = tuple(NodeKey(bytes([number]) * 32) for number in range(1, 31))
-RINGS_OF_ALL = Rings.of(KEYS)
-OWN = next(key for key in KEYS if len(RINGS_OF_ALL.subjects(key)) == RINGS)
-SUBJECT = next(key for key in RINGS_OF_ALL.subjects(OWN) if len(RINGS_OF_ALL.observers(key)) == RINGS)
-OTHERS = [key for key in RINGS_OF_ALL.observers(SUBJECT) if key != OWN]
+TIMEOUT = 3.0
+KNOWN = members(30)
+OWN = next(key for key in KNOWN if len(KNOWN.rings.subjects(key)) == RINGS and key != KNOWN.rings.peers[0])
+SUBJECT = next(
+    key
+    for key in KNOWN.rings.subjects(OWN)
+    if len(KNOWN.rings.observers(key)) == RINGS and OWN in KNOWN.rings.observers(key)[:2]
+)
+"""`OWN` is one of its primary observers."""
+OTHERS = [key for key in KNOWN.rings.observers(SUBJECT) if key != OWN]
 """The seven other observers of `SUBJECT`."""
-UNWATCHED = next(key for key in KEYS if key not in {OWN, *RINGS_OF_ALL.subjects(OWN)})
-GONE, DOWN = Accusation(SUBJECT, Kind.GONE), Accusation(SUBJECT, Kind.DOWN)
-STEP = 0.5
-"""seconds between two ticks of an observer, and between two heartbeats of a member."""
+UNWATCHED = next(key for key in KNOWN if key not in {OWN, *KNOWN.rings.subjects(OWN)})
+STEP = 0.25
+"""seconds between two heartbeats of a member."""
 
 
-class Observer:
-    """The failure detector of `OWN`. Every half second it hears all members that it watches, except the silent ones."""
+class Observer(OneCore):
+    """The core of `OWN`, after the grace period of all members. The refresh is too slow to matter."""
 
-    def __init__(self, dead: Iterable[NodeKey] = (), new: Iterable[NodeKey] = ()) -> None:
-        self.now = 100.0
-        self.states = MemberStates(30.0)
-        self.watch = FailureDetector(OWN, T, self.states)
-        self.said: list[tuple[float, Accusation]] = []
-        self.watch.meet(new, self.now)
-        self.watch.arrange(RINGS_OF_ALL, self.now)
-        self.watch.begin(self.now)
-        self.die(dead)
+    def __init__(self) -> None:
+        super().__init__(OWN, KNOWN, Detection(interval=1000.0))
+        self.dead: set[NodeKey] = set()
+        self.suspected: list[tuple[float, NodeKey]] = []
+        """When each suspicion was sent, and against whom."""
+        self.run(NEWCOMER_GRACE)
 
     def die(self, dead: Iterable[NodeKey]) -> None:
         for key in dead:
-            self.states.take(Claim(key, 0, 1, Kind.GONE), self.now, answered=False)
-        self.watch.arrange(RINGS_OF_ALL, self.now)
+            self.dead.add(key)
+            self.receive(pack(Word.CLAIMS, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
 
     def run(self, seconds: float, *silent: NodeKey, stall: float = 0.0) -> None:
-        end = self.now + seconds
-        while self.now < end:
-            self.now = round(self.now + STEP, 3)
-            self.tick()
-            for key, member in self.watch.watched.items():
-                if key not in silent:
-                    self.watch.heard(member, key, stall, self.now)
+        """All live watched members but the silent ones send heartbeats, and answer pings."""
+        beat = Beat(0, bytes(8), 0, stall).pack(Word.BEAT.value)
+        for _ in range(round(seconds / STEP)):
+            self.emitted.clear()
+            self.pass_time(STEP)
+            pinged = {to for to, _ in self.sent(Word.PING)}
+            living = [key for key in KNOWN.rings.subjects(OWN, self.dead) if key not in silent]
+            pongs = [received(key, pack(Word.PONG, [])) for key in living if key in pinged]
+            self.deliver(*pongs, *(received(key, beat) for key in living))
+            against = {NodeKey(unpack(payload)[1][0]) for _, payload in self.sent(Word.ACCUSE)}
+            self.suspected += [(self.now, key) for key in against]
 
-    def tick(self) -> None:
-        self.watch.is_beat_due(Schedule(self.now))
-        self.said += [(self.now - 100.0, accusation) for accusation in self.watch.to_accuse(Schedule(self.now))]
-
-    def accused_by(self, *accusers: NodeKey, of: Accusation = GONE) -> None:
-        for accuser in accusers:
-            self.watch.accused_by(accuser, of, self.now)
-
-    def is_confirmed(self, accusation: Accusation = GONE) -> bool:
-        return self.watch.is_confirmed(accusation, self.now)
+    def suspected_by(self, *observers: NodeKey, state: MemberState = MemberState.DEAD) -> None:
+        for observer in observers:
+            self.receive(pack(Word.ACCUSE, [SUBJECT, bytes([state])]), observer)

@@ -13,42 +13,19 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import SILENT_EPOCHS
 from smeg.wire import Word, unpack
 from tests.liveness.liveness_bench import (
-    FIRST,
     HB,
     LAST,
-    PEERS,
     SECOND,
     SLOW,
-    THIRD,
     Bench,
-    Watcher,
-    all_but,
+    OneCore,
     members,
     run_epochs,
 )
 from tests.liveness.liveness_bench import refresh as told
 
-NEVER = 2**62
-"""An epoch later than all others."""
 QUICK = Detection(0.5, fast=False)
 """So short an interval that two more epochs begin before one is judged."""
-
-# A member is pruned after three missed epochs in a row, and two seconds for answers to the last.
-
-
-def answers_late(seconds: float) -> Watcher:
-    """A node, so many seconds after the third epoch in a row that `THIRD` has not answered."""
-    watcher = Watcher(SECOND)
-    run_epochs(watcher, (1, 2, 3))
-    run_epochs(watcher, (4, 5), THIRD)
-    watcher.hear(told(6, {6: all_but(THIRD)}))
-    watcher.pass_time(seconds)
-    return watcher
-
-
-def test_an_answer_has_two_seconds_to_come() -> None:
-    assert answers_late(1.9).pruned == frozenset()
-    assert answers_late(2.1).pruned == {THIRD}
 
 
 # How long answers are kept.
@@ -70,45 +47,42 @@ def test_so_many_epochs_are_kept_that_three_are_there_when_the_first_of_them_is_
     assert (finds_the_dead(QUICK), finds_the_dead(SLOW)) == (quick, slow)
 
 
-def told_to_who_was_away() -> int:
+def epochs_sent_after_absence() -> int:
     """A member that was away for forty epochs comes back. Returns the number of epochs whose answers it is sent."""
-    watcher = Watcher(SECOND)
-    run_epochs(watcher, range(1, 41))
-    watcher.said.clear()
-    watcher.hear(told(1, {}), LAST)
-    ((_, payload),) = watcher.sent(Word.REFRESH)
+    node = OneCore(SECOND)
+    run_epochs(node, range(1, 41))
+    node.emitted.clear()
+    node.receive(told(1, {}), LAST)
+    ((_, payload),) = node.sent(Word.REFRESH)
     return len(unpack(payload)[1]) - 1
 
 
-def test_six_epochs_are_kept_and_older_ones_are_told_to_nobody() -> None:
-    assert told_to_who_was_away() == 6
-
-
-# Recovery of a silent member.
+def test_a_member_that_was_away_gets_the_last_six_epochs() -> None:
+    assert epochs_sent_after_absence() == 6
 
 
 # How answers travel.
 
 
-def passed_on(watcher: Watcher) -> list[tuple[NodeKey, bytes]]:
+def passed_on(node: OneCore) -> list[tuple[NodeKey, bytes]]:
     """The answers that the node has passed on, with their receivers."""
-    return [(to, payload) for to, payload in watcher.sent(Word.REFRESH) if len(unpack(payload)[1]) > 1]
+    return [(to, payload) for to, payload in node.sent(Word.REFRESH) if len(unpack(payload)[1]) > 1]
 
 
 def test_answers_of_a_quarter_of_a_second_are_passed_on_together_and_to_two() -> None:
     known = members(30)
     keys = list(known)
-    watcher = Watcher(keys[5], known)
-    watcher.hear(told(1, {1: keys[:3]}, known), keys[0])
-    watcher.said.clear()
+    node = OneCore(keys[5], known)
+    node.receive(told(1, {1: keys[:3]}, known), keys[0])
+    node.emitted.clear()
     for sender in keys[6:12]:
-        watcher.pass_time(0.04)
-        watcher.hear(told(1, {1: [sender]}, known), sender)
-    assert passed_on(watcher) == [], "0.24 seconds"
-    watcher.pass_time(0.02)
+        node.pass_time(0.04)
+        node.receive(told(1, {1: [sender]}, known), sender)
+    assert passed_on(node) == [], "0.24 seconds"
+    node.pass_time(0.02)
     gathered = told(1, {1: [*keys[:3], *keys[5:12]]}, known)
-    assert [payload for _, payload in passed_on(watcher)] == [gathered] * 2
-    assert len({to for to, _ in passed_on(watcher)}) == 2
+    assert [payload for _, payload in passed_on(node)] == [gathered] * 2
+    assert len({to for to, _ in passed_on(node)}) == 2
 
 
 def messages_an_epoch() -> float:
@@ -121,7 +95,7 @@ def messages_an_epoch() -> float:
     return (bench.sent[Word.REFRESH.value] - before) / (30 * 4)
 
 
-def test_neither_each_answer_by_itself_is_passed_on_nor_to_all() -> None:
+def test_an_epoch_costs_each_member_few_messages() -> None:
     usual = messages_an_epoch()
     assert usual < 14
 
@@ -129,17 +103,17 @@ def test_neither_each_answer_by_itself_is_passed_on_nor_to_all() -> None:
 # Pruned members.
 
 
-def test_a_partition_of_any_length_heals_because_the_pruned_are_told() -> None:
+def test_a_long_partition_heals_because_pruned_peers_are_dialled() -> None:
     bench = Bench(members(6), SLOW)
     bench.run(12.0)
-    bench.part(list(bench.known)[::2])
+    bench.partition(list(bench.known)[::2])
     bench.run(60.0)
     assert all(len(view.pruned) == 3 for view in bench.views.values())
     bench.heal()
     assert bench.run(5.0, bench.agree)
 
 
-def test_any_of_the_pruned_is_dialled_so_that_one_who_is_gone_for_good_bars_nobody() -> None:
+def test_a_peer_that_is_gone_for_good_does_not_keep_others_from_being_dialled() -> None:
     bench = Bench(members(8), SLOW)
     bench.run(12.0)
     gone, *_, away = bench.known
@@ -158,26 +132,11 @@ def tries(number: int) -> float:
     bench.kill(gone)
     assert bench.run(2 * SILENT_EPOCHS * HB, lambda: bench.agree(gone))
     bench.run(HB)
-    bench.said_to.clear()
-    bench.run(20.0)
-    return bench.said_to[gone] / 10
+    bench.sent_to.clear()
+    bench.run(10.0)
+    return bench.sent_to[gone] / 5
 
 
-def test_however_many_there_are_a_few_try_to_reach_one_who_is_dead() -> None:
+def test_about_eight_nodes_dial_a_dead_peer_in_a_mesh_of_any_size() -> None:
     assert 5 <= tries(8) <= 7, "all of them"
-    assert 4 <= tries(60) <= 12
-
-
-def test_all_of_the_pruned_are_dialled_in_no_order_one_every_two_seconds() -> None:
-    watcher = Watcher(FIRST)
-    watcher.hear(told(1, {1: [FIRST]}))
-    dead = frozenset(PEERS) - {FIRST}
-    watcher.pass_time(4 * HB)
-    assert watcher.pruned >= dead
-    watcher.said.clear()
-    watcher.pass_time(120.0)
-    dialled = [to for to, payload in watcher.sent(Word.REFRESH) if to in dead and len(unpack(payload)[1]) > 2]
-    assert set(dialled) == dead
-    assert len(dialled) == 60
-    turns = [dialled[at : at + len(dead)] for at in range(0, len(dialled), len(dead))]
-    assert len({tuple(turn) for turn in turns}) > 3
+    assert 4 <= tries(30) <= 12

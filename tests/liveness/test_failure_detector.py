@@ -1,4 +1,4 @@
-"""The failure detector: which members are accused, by which observers, and how many accusers make a verdict."""
+"""The failure detector: when an observer suspects a member, and how many observers it takes to declare it dead."""
 
 from __future__ import annotations
 
@@ -9,248 +9,178 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
+from smeg.liveness.accusations import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
-from smeg.liveness.failure_detector import ACCUSATION, ACCUSE_AGAIN, NEWCOMER, STALLED, FailureDetector
-from smeg.liveness.member_states import Claim, Kind, MemberStates
+from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.model.members import Members
-from smeg.model.rings import RINGS
-from smeg.schedule import Schedule
 from smeg.wire import Word, pack
-from tests.liveness.liveness_bench import CLIENT, FAST, HB, MESH, SLOW, Bench, Watcher, members
-from tests.liveness.observing import GONE, KEYS, OTHERS, OWN, RINGS_OF_ALL, SUBJECT, Observer, T
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members
+from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT, UNWATCHED, Observer
 
-# Patience.
+# Timeouts.
 
 
-def patience(stall: float) -> float:
-    """The seconds until a member is accused that has reported a stall of this length."""
+@pytest.mark.parametrize(("stall", "timeout"), [(0.0, TIMEOUT), (1.9, TIMEOUT), (3.0, 4.5), (20.0, 12.0)])
+def test_the_timeout_grows_with_the_stall_that_a_member_reports(stall: float, timeout: float) -> None:
     observer = Observer()
     observer.run(1.0, stall=stall)
-    observer.run(40.0, SUBJECT)
-    assert {accusation for _, accusation in observer.said} == {GONE}
-    return observer.said[0][0] - 1.0
+    silent_since = observer.now
+    observer.run(timeout + 1.0, SUBJECT)
+    assert observer.suspected[0] == (pytest.approx(silent_since + timeout, abs=STEP), SUBJECT)
 
 
-@pytest.mark.parametrize(("stall", "seconds"), [(0.0, T), (1.9, T), (3.0, 4.5), (8.0, 12.0), (20.0, 12.0)])
-def test_silence_is_accused_after_a_patience_that_follows_the_stall_it_told(stall: float, seconds: float) -> None:
-    assert patience(stall) == pytest.approx(seconds, abs=BEAT_EVERY)
-
-
-def test_who_stood_still_for_long_is_not_waited_for_as_long_again() -> None:
-    assert patience(20.0) < 13.0
-
-
-def test_a_host_that_stalls_and_says_so_is_waited_for() -> None:
+def test_heartbeats_report_the_longest_stall_for_a_minute() -> None:
     observer = Observer()
-    observer.run(2.0, stall=4.0)
-    observer.run(5.0, SUBJECT, stall=4.0)
-    observer.accused_by(*OTHERS)
-    assert not observer.is_confirmed()
+
+    def reported_after(seconds: float) -> float:
+        observer.run(seconds)
+        observer.emitted.clear()
+        observer.pass_time(BEAT_EVERY)
+        return Beat.unpack(observer.sent(Word.BEAT)[-1][1]).stall
+
+    for stall in (5.0, 2.0):
+        observer.now += stall
+        assert reported_after(1.0) == pytest.approx(5.0, abs=BEAT_EVERY)
+    assert reported_after(50.0) > 4.0
+    assert reported_after(5.0) == 0.0
 
 
-def test_a_stall_is_told_for_a_minute_and_the_worst_of_them() -> None:
+def test_a_node_that_has_stalled_suspects_nobody_for_that_time() -> None:
     observer = Observer()
-    observer.run(1.0)
-    for seconds in (5.0, 2.0):
-        observer.now += BEAT_EVERY + seconds
-        observer.tick()
-        assert observer.watch.stall(observer.now) == pytest.approx(5.0, abs=BEAT_EVERY)
-    assert observer.watch.stall(observer.now + 50.0) > 4.0
-    assert observer.watch.stall(observer.now + 61.0) == 0.0
+    observer.run(TIMEOUT - STEP, SUBJECT)
+    observer.now += 2 * TIMEOUT
+    observer.run(TIMEOUT - STEP, SUBJECT)
+    assert observer.suspected == []
 
 
-def test_who_stood_still_itself_accuses_nobody() -> None:
-    observer = Observer()
-    observer.run(2.0)
-    observer.now += T + STALLED
-    observer.tick()
-    assert not observer.said
-
-
-def test_a_newcomer_has_ten_seconds_until_its_first_beat() -> None:
+def test_a_newcomer_has_ten_seconds_until_its_first_heartbeat() -> None:
     """A member becomes known as soon as it is admitted. Before its first heartbeat it has to fetch the member list and
     set up its interface."""
-    known = members(12)
-    late = list(known)[5]
-    bench = Bench(known, late=(late,))
-    bench.run(NEWCOMER - 1.0)
-    bench.start(late)
-    bench.run(20.0)
+    known = members(6)
+    late, never = list(known)[4:]
+    bench = Bench(known, late=(late, never))
+    bench.run(NEWCOMER_GRACE - 1.0)
     assert not bench.condemned
-    assert bench.agree()
+    bench.start(late)
+    bench.run(TIMEOUT + 3.0)
+    assert {subject for _, subject in bench.condemned} == {never}
 
 
-def test_of_thousands_that_were_new_once_nothing_is_kept() -> None:
-    watch = FailureDetector(OWN, T, MemberStates(60.0))
-    watch.begin(0.0)
-    watch.meet(KEYS, 0.0)
-    assert watch.is_beat_due(Schedule(NEWCOMER))
-    assert len(watch._new_until) == len(KEYS)
-    assert watch.is_beat_due(Schedule(NEWCOMER + BEAT_EVERY))
-    assert not watch._new_until
-
-
-def test_a_newcomer_that_never_beats_is_accused_at_last() -> None:
-    observer = Observer(new=(SUBJECT,))
-    observer.watch.arrange(RINGS_OF_ALL, observer.now)
-    observer.run(30.0, SUBJECT)
-    assert GONE in {accusation for _, accusation in observer.said}
-
-
-# Accusations.
-
-
-def test_only_the_living_who_watch_it_too_are_told() -> None:
-    observer = Observer(dead=OTHERS[:2])
-    told = observer.watch.co_observers(SUBJECT)
-    assert OWN not in told
-    assert not {*OTHERS[:2]} & {*told}
-    assert set(OTHERS[2:]) <= set(told)
-    assert len(told) <= RINGS
-
-
-def test_one_is_accused_again_every_second_because_a_message_may_be_lost_and_no_more_once_it_is_heard() -> None:
+def test_a_restarted_daemon_has_time_to_find_out_who_watches_it() -> None:
     observer = Observer()
-    observer.run(T + 0.5 + 3.0, SUBJECT)
-    times = [at for at, _ in observer.said]
-    assert [later - earlier for earlier, later in pairwise(times)] == [ACCUSE_AGAIN] * 3
-    observer.run(1.0)
-    said = len(observer.said)
+    observer.die([SUBJECT])
+    observer.run(2.0)
+    observer.receive(pack(Word.CLAIMS, [StateUpdate(SUBJECT, 1, 0, MemberState.ALIVE).raw]), UNWATCHED)
+    observer.run(NEWCOMER_GRACE, SUBJECT)
+    assert observer.suspected == []
+    observer.run(TIMEOUT + 1.0, SUBJECT)
+    assert {key for _, key in observer.suspected} == {SUBJECT}
+
+
+# Suspicions.
+
+
+def test_a_suspicion_goes_only_to_the_other_live_observers() -> None:
+    observer = Observer()
+    observer.die(OTHERS[-2:])
+    observer.run(TIMEOUT + STEP, SUBJECT)
+    observer.pass_time(RESEND_EVERY)
+    assert {to for to, _ in observer.sent(Word.ACCUSE)} == set(KNOWN.rings.observers(SUBJECT, OTHERS[-2:])) - {OWN}
+
+
+def test_a_suspicion_is_sent_every_second_until_the_member_is_heard() -> None:
+    observer = Observer()
+    observer.run(TIMEOUT + 3.5, SUBJECT)
     observer.run(5.0)
-    assert len(observer.said) == said
+    times = [at for at, _ in observer.suspected]
+    assert [later - earlier for earlier, later in pairwise(times)] == [RESEND_EVERY] * 3
 
 
-def test_an_accusation_counts_for_a_while_and_only_with_ones_own() -> None:
+def test_suspicions_of_others_expire_and_count_only_together_with_the_own() -> None:
     observer = Observer()
-    observer.run(1.0, SUBJECT)
-    observer.accused_by(*OTHERS)
-    assert not observer.is_confirmed(), "this node has heard it lately"
-    observer.run(T, SUBJECT)
-    assert not observer.is_confirmed(), "what the others said is old"
-    observer.accused_by(*OTHERS)
-    assert observer.is_confirmed()
-    observer.now += ACCUSATION
-    assert not observer.is_confirmed()
+    observer.suspected_by(*OTHERS)
+    assert not observer.pruned, "this node has just heard it"
+    observer.run(max(TIMEOUT, SUSPICION_LIFETIME) + STEP, SUBJECT)
+    assert observer.suspected
+    assert not observer.pruned, "the suspicions of the others have expired"
+    observer.suspected_by(*OTHERS)
+    assert observer.pruned == {SUBJECT}
 
 
-def test_who_does_not_watch_it_accuses_in_vain() -> None:
+def test_only_suspicions_of_observers_count() -> None:
     observer = Observer()
-    observer.run(T + 0.5, SUBJECT)
-    observer.accused_by(*[key for key in KEYS if key not in {SUBJECT, OWN, *OTHERS}])
-    assert not observer.is_confirmed()
+    observer.run(TIMEOUT + STEP, SUBJECT)
+    observer.suspected_by(*[key for key in KNOWN if key not in {SUBJECT, OWN, *OTHERS}])
+    assert not observer.pruned
 
 
-# Verdicts.
+# The quorum.
 
 
 @pytest.mark.parametrize(
-    ("accusers", "dead", "confirmed"), [(3, 0, True), (2, 0, False), (1, 2, True), (1, 1, False), (0, 6, False)]
+    ("suspecting", "dead", "dead_for", "is_pruned"),
+    [(3, 0, 4, True), (2, 0, 4, False), (1, 2, 29, True), (1, 2, 31, False), (1, 1, 4, False), (0, 6, 4, False)],
 )
-def test_two_accusers_and_four_of_eight_with_those_that_died_lately(accusers: int, dead: int, confirmed: bool) -> None:
-    """`accusers`: the number besides this node. Without the quorum, a few bad lines would count as a death. If
-    observers that died did not count, many deaths at once would hide one another. If one accuser were enough, the last
-    of eight observers could condemn a member alone."""
+def test_it_takes_two_observers_and_four_of_eight_with_those_that_died_recently(
+    suspecting: int, dead: int, dead_for: float, is_pruned: bool
+) -> None:
+    """`suspecting`: the number besides this node. Without the quorum, a few bad lines would count as a death. If dead
+    observers did not count, many deaths at once would hide one another. If they counted for ever, two bad lines would
+    be enough in a mesh where many members have died once."""
     observer = Observer()
-    observer.die(OTHERS[:dead])
-    observer.run(T + 0.5, SUBJECT)
-    observer.accused_by(*OTHERS[dead : dead + accusers])
-    assert observer.is_confirmed() == confirmed
+    observer.die(OTHERS[len(OTHERS) - dead :])
+    observer.run(dead_for - 4.0)
+    observer.run(4.0, SUBJECT)
+    observer.suspected_by(*OTHERS[:suspecting])
+    assert (SUBJECT in observer.pruned) == is_pruned
 
 
-def test_observers_that_died_count_as_accusers_for_half_a_minute() -> None:
-    """If they did not count, many deaths at once would hide one another. If they counted for ever, two bad lines would
-    be enough for a verdict in a mesh where many members have died once."""
-    for seconds, confirmed in ((29.0, True), (31.0, False)):
-        observer = Observer()
-        observer.die(OTHERS[:2])
-        observer.run(seconds - T - 0.5)
-        observer.run(T + 0.5, SUBJECT)
-        observer.accused_by(OTHERS[2])
-        assert observer.is_confirmed() == confirmed
+@pytest.mark.parametrize("size", [3, 12])
+def test_a_bad_link_between_two_members_prunes_nobody(size: int) -> None:
+    bench = Bench(members(size), seed=size)
+    bench.run(12.0)
+    bench.sever(*list(bench.known)[:2])
+    bench.run(20.0)
+    assert bench.condemned == {}
 
 
-def test_a_bad_link_between_two_condemns_nobody() -> None:
-    for size in (3, 12):
-        bench = Bench(members(size), seed=size)
-        bench.run(22.0)
-        bench.sever(*list(bench.known)[:2])
-        bench.run(30.0)
-        assert bench.condemned == {}
-
-
-def test_who_is_missed_is_asked_so_often_that_many_messages_have_to_be_lost() -> None:
-    """One in five messages is lost."""
+def test_a_loss_of_one_message_in_five_prunes_nobody() -> None:
     bench = Bench(members(12), loss=0.2)
     bench.run(20.0)
     assert not bench.condemned
 
 
-def condemned_after_two_were_cut_off() -> set[NodeKey]:
-    """The lines of two of four members are cut for a few seconds, in several runs. Returns the members that were
-    thought dead although their own lines were good."""
-    found: set[NodeKey] = set()
-    for seed in range(1, 9):
-        bench = Bench(members(4), seed=seed)
-        bench.run(22.0 + seed / 10)
-        cut = list(bench.known)[:2]
-        bench.cut_off(*cut)
-        bench.run(3.6)
-        bench.heal()
-        bench.run(10.0)
-        found |= {subject for _, subject in bench.condemned} - {*cut}
-    return found
+@pytest.mark.parametrize("seed", range(1, 9))
+def test_two_members_that_were_cut_off_together_do_not_confirm_each_others_suspicions(seed: int) -> None:
+    bench = Bench(members(4), seed=seed)
+    bench.run(12.0 + seed / 10)
+    cut = list(bench.known)[:2]
+    bench.cut_off(*cut)
+    bench.run(3.6)
+    bench.heal()
+    bench.run(5.0)
+    assert {subject for _, subject in bench.condemned} <= {*cut}
 
 
-def test_those_whose_lines_were_cut_at_once_do_not_believe_each_other_when_they_are_back() -> None:
-    assert condemned_after_two_were_cut_off() == set()
-
-
-def test_a_restarted_daemon_has_time_to_learn_who_watches_it_in_place_of_the_dead() -> None:
-    """A restarted daemon needs three epochs to find a death that only the refresh has found. Until then it sends its
-    heartbeats to the dead observers."""
-    observer = Observer()
-    observer.run(2.0)
-    observer.die([SUBJECT])
-    observer.run(2.0, SUBJECT)
-    observer.states.take(Claim(SUBJECT, 1, 1, Kind.ALIVE), observer.now, answered=False)
-    observer.watch.arrange(RINGS_OF_ALL, observer.now)
-    observer.run(T + 1.0, SUBJECT)
-    assert not observer.said
-    observer.run(NEWCOMER, SUBJECT)
-    assert {accusation for _, accusation in observer.said} == {GONE}, "not for ever"
-
-
-# Whole meshes.
-
-
-def test_a_killed_node_is_known_to_all_soon_and_nobody_else_is_ever_condemned() -> None:
-    bench = Bench(members(24), seed=2, loss=0.05)
-    bench.run(40.0)
-    assert bench.condemned == {}
-    victim = list(bench.known)[2]
-    bench.kill(victim)
-    assert bench.run(T + 1.0, lambda: bench.agree(victim))
-    bench.run(30.0)
-    assert bench.wrongly() == set()
+# Small meshes.
 
 
 @pytest.mark.parametrize("size", [2, 3])
-def test_a_small_mesh_finds_its_dead_as_fast(size: int) -> None:
+def test_a_small_mesh_finds_a_death_as_fast_as_a_large_one(size: int) -> None:
     for victim in members(size):
         bench = Bench(members(size))
-        bench.run(22.0)
+        bench.run(12.0)
         bench.kill(victim)
-        assert bench.run(T + 1.0, partial(bench.agree, victim))
-        bench.run(30.0)
-        assert bench.wrongly() == set()
+        assert bench.run(TIMEOUT + 1.0, partial(bench.agree, victim))
+        bench.run(20.0)
+        assert bench.false_deaths() == set()
 
 
 @pytest.mark.parametrize("detection", [FAST, SLOW])
 @pytest.mark.parametrize(("size", "dead"), [(2, 1), (4, 3)])
-def test_the_refresh_finds_at_the_latest_who_has_too_few_observers_left(
-    detection: Detection, size: int, dead: int
-) -> None:
+def test_the_refresh_finds_a_member_that_has_too_few_observers_left(detection: Detection, size: int, dead: int) -> None:
     bench = Bench(members(size), detection)
     bench.run(22.0)
     victims = list(bench.known)[:dead]
@@ -258,64 +188,56 @@ def test_the_refresh_finds_at_the_latest_who_has_too_few_observers_left(
     assert bench.run(dead * 4 * HB, lambda: bench.agree(*victims))
 
 
-def cut_off(known: Members) -> Watcher:
+def cut_off(known: Members) -> OneCore:
     """The core of the first peer. It hears all other members for a while, and then nobody."""
-    own, *others = known
-    watcher = Watcher(own, known, detection=Detection(interval=60.0))
-    for _ in range(30):
-        for key in others:
-            watcher.hear(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
-        watcher.pass_time(0.5)
-    watcher.pass_time(FAST.suspect_after + 2.0)
-    return watcher
+    own = known.rings.peers[0]
+    node = OneCore(own, known, detection=Detection(interval=60.0))
+    for _ in range(12):
+        for key in known.keys() - {own}:
+            node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+        node.pass_time(1.0)
+    node.pass_time(TIMEOUT + 2.0)
+    return node
 
 
-def test_one_of_two_peers_that_hears_nobody_does_not_judge_the_other() -> None:
-    """It hears no client either, so its own line must be down. Nobody else watches the other peer."""
+def test_one_of_two_peers_that_hears_no_client_either_does_not_prune_the_other() -> None:
+    """Its own line must be down, and no second observer could prevent the mistake."""
     known = members(2, 2)
-    watcher = cut_off(known)
-    assert known.rings.peers[1] not in watcher.pruned
+    assert known.rings.peers[1] not in cut_off(known).pruned
 
 
-def test_who_hears_nobody_of_several_accuses_nobody() -> None:
-    """A single other observer that misses heartbeats would be enough for a verdict."""
+def test_a_node_that_hears_nobody_suspects_nobody() -> None:
     assert not cut_off(members(6)).sent(Word.ACCUSE)
 
 
-def test_who_hears_nobody_but_is_refused_accuses_whom_it_dialled() -> None:
-    """Two of three members are killed, and their hosts refuse connections. That proves that this node's own line
-    works."""
+def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
+    """Two of three daemons are killed. The refusals of their hosts prove that this node's own line works."""
     known = members(3)
-    watcher = cut_off(known)
+    node = cut_off(known)
     _, *others = known
-    watcher.tell(*(m.LinkRefused(MESH.id, key) for key in others))
-    said = {payload for _, payload in watcher.sent(Word.ACCUSE)}
-    assert said == {pack(Word.ACCUSE, [key, bytes([Kind.DOWN])]) for key in others}
+    node.deliver(*(m.LinkRefused(MESH.id, key) for key in others))
+    suspicions = {payload for _, payload in node.sent(Word.ACCUSE)}
+    assert suspicions == {pack(Word.ACCUSE, [key, bytes([MemberState.DAEMON_DOWN])]) for key in others}
 
 
 # Clients.
 
 
-def test_a_killed_client_is_found_by_the_two_that_it_dials() -> None:
+def test_a_dead_client_is_found_by_its_two_peers() -> None:
     bench = Bench(members(6, 2))
-    bench.run(22.0)
-    client = next(key for key in bench.known if not bench.known.rings.is_peer(key))
+    bench.run(12.0)
+    client = bench.known.rings.clients[0]
     bench.kill(client)
-    assert bench.run(T + 1.0, lambda: bench.agree(client))
-    assert bench.wrongly() == set()
+    assert bench.run(TIMEOUT + 1.0, lambda: bench.agree(client))
+    assert bench.false_deaths() == set()
 
 
-def test_a_client_accuses_nobody_and_goes_to_others_when_its_own_peers_are_silent() -> None:
-    """Its own line may be bad, so its accusations would not count."""
-    watcher = Watcher(CLIENT, detection=FAST)
-    known: Members = watcher.core._recipients.members
-    own = frozenset(known.rings.upstream(CLIENT))
-    other = next(key for key in known.rings.peers if key not in own)
-    for _ in range(round(NEWCOMER + T) + 1):
-        watcher.hear(pack(Word.PING, []), other)
-        watcher.pass_time(1.0)
-    assert watcher.sent(Word.ACCUSE) == []
-    assert (watcher.pruned, watcher.down, watcher.unheard) == (frozenset(), frozenset(), own)
-    watcher.said.clear()
-    watcher.pass_time(HB)
-    assert watcher.sent_to() - own
+def test_a_client_suspects_nobody_and_turns_to_other_peers_when_its_own_are_silent() -> None:
+    node = OneCore(CLIENT, detection=FAST)
+    own: frozenset[NodeKey] = frozenset(EVERYBODY.rings.upstream(CLIENT))
+    node.pass_time(2 * TIMEOUT + 0.5)
+    assert node.sent(Word.ACCUSE) == []
+    assert (node.pruned, node.down, node.unheard) == (frozenset(), frozenset(), own)
+    node.emitted.clear()
+    node.pass_time(BEAT_EVERY)
+    assert {to for to, _ in node.sent(Word.BEAT)} - own

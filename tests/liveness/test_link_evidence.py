@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.liveness.watched_links import AGAIN, SOON, SOON_TRIES, Outcome, Redial, WatchedLinks
+from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
 from smeg.membership.switchboard import Switchboard
 from tests.actors.test_watched_links import CLIENT, HOME, PEER, REFUSED, SILENT, members
 from tests.builders import Node
@@ -28,51 +28,51 @@ def core(*endpoints: Endpoint, node: Node = PEER) -> WatchedLinks:
     made = Switchboard()
     made.members_changed(members(HOME, {node: endpoints}))
     watching = WatchedLinks(made, random.Random(1))
-    watching.watch(m.Watched(HOME.id, 1, (node.key,)))
+    watching.set_watched(m.Watched(HOME.id, 1, (node.key,)))
     return watching
 
 
 def outcomes(made: WatchedLinks, *tried: tuple[Endpoint, Outcome]) -> list[Message]:
-    return [message for place, outcome in tried for message in made.tried(KEY, place, outcome, 10.0)]
+    return [message for endpoint, outcome in tried for message in made.attempt_failed(KEY, endpoint, outcome, 10.0)]
 
 
-def parted(*endpoints: Endpoint, reached: Endpoint | None = None) -> WatchedLinks:
+def disconnected(*endpoints: Endpoint, reached: Endpoint | None = None) -> WatchedLinks:
     """The last connection to the member has ended, and its endpoints are being dialled. `reached`: the endpoint at
     which this node had reached it, if any."""
     made = core(*endpoints)
     if reached is not None:
         made.connected(KEY, reached)
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     assert made.due(10.0) == [Redial(KEY, endpoints, reached)]
-    made.trying(KEY, endpoints)
+    made.set_dialled_endpoints(KEY, endpoints)
     return made
 
 
 # Evidence.
 
 
-@pytest.mark.parametrize("outcome", [Outcome.TAKEN, Outcome.UNTRIED])
+@pytest.mark.parametrize("outcome", [Outcome.ACCEPTED, Outcome.UNTRIED])
 def test_an_end_by_itself_proves_nothing(outcome: Outcome) -> None:
     """Otherwise a daemon would be called down because it closed a connection, or because this host has no socket
     left."""
-    assert outcomes(parted(A, reached=A), (A, outcome)) == []
+    assert outcomes(disconnected(A, reached=A), (A, outcome)) == []
 
 
 def test_a_refusal_and_silence_are_evidence() -> None:
-    assert outcomes(parted(A, reached=A), (A, Outcome.REFUSED)) == [REFUSED]
-    assert outcomes(parted(A, reached=A), (A, Outcome.SILENT)) == [SILENT]
+    assert outcomes(disconnected(A, reached=A), (A, Outcome.REFUSED)) == [REFUSED]
+    assert outcomes(disconnected(A, reached=A), (A, Outcome.SILENT)) == [SILENT]
 
 
-def test_only_the_place_where_it_was_reached_counts() -> None:
+def test_only_the_endpoint_at_which_a_member_was_reached_counts() -> None:
     """At a private address another host may answer, or none that can be reached from here."""
-    made = parted(A, B, reached=B)
-    assert outcomes(made, (A, Outcome.REFUSED), (A, Outcome.SILENT), (B, Outcome.TAKEN)) == []
+    made = disconnected(A, B, reached=B)
+    assert outcomes(made, (A, Outcome.REFUSED), (A, Outcome.SILENT), (B, Outcome.ACCEPTED)) == []
     assert outcomes(made, (B, Outcome.SILENT), (B, Outcome.REFUSED)) == [SILENT, REFUSED]
 
 
-def test_of_one_that_we_never_reached_all_places_that_answer_have_to_refuse() -> None:
+def test_for_a_member_that_was_never_reached_all_answers_have_to_be_refusals() -> None:
     for outcome in Outcome:
-        made = parted(A, B)
+        made = disconnected(A, B)
         assert outcomes(made, (A, Outcome.REFUSED)) == []
         assert outcomes(made, (B, outcome)) == {
             Outcome.REFUSED: [REFUSED],
@@ -81,47 +81,47 @@ def test_of_one_that_we_never_reached_all_places_that_answer_have_to_refuse() ->
         }.get(outcome, [])
 
 
-def test_of_one_that_we_never_reached_silence_everywhere_says_nothing() -> None:
-    """The member may be in a place from which it can dial others, but where nobody can dial it."""
-    assert outcomes(parted(A, B), (A, Outcome.SILENT), (B, Outcome.SILENT)) == []
+def test_for_a_member_that_was_never_reached_silence_is_no_evidence() -> None:
+    """The member may be in a endpoint from which it can dial others, but where nobody can dial it."""
+    assert outcomes(disconnected(A, B), (A, Outcome.SILENT), (B, Outcome.SILENT)) == []
 
 
-def test_what_the_old_place_of_one_that_moved_says_is_not_about_it() -> None:
+def test_a_refusal_at_the_former_endpoint_of_a_member_is_no_evidence() -> None:
     made = core(A)
     made.connected(KEY, B)
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     made.due(10.0)
-    made.trying(KEY, (A,))
+    made.set_dialled_endpoints(KEY, (A,))
     assert outcomes(made, (B, Outcome.REFUSED)) == []
     assert outcomes(made, (A, Outcome.REFUSED)) == [REFUSED]
 
 
-def test_of_one_to_which_another_connection_stands_nothing_is_said() -> None:
-    made = parted(A, reached=A)
+def test_a_refusal_is_no_evidence_while_there_is_another_connection() -> None:
+    made = disconnected(A, reached=A)
     made.reached(KEY)
     assert outcomes(made, (A, Outcome.REFUSED)) == []
     assert made.next_deadline() is None
 
 
-def test_who_is_reached_again_by_our_dialling_is_told_of_once_and_only_after_an_end() -> None:
+def test_a_restored_connection_is_reported_once() -> None:
     """The device starts a handshake for each such message."""
     made = core(A, B)
     told = made.connected(KEY, A)
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     told += made.connected(KEY, B)
     told += made.connected(KEY, B)
     assert told == [m.LinkRestored(HOME.id, PEER.key)]
-    made.parted(KEY, 11.0)
-    made.watch(m.Watched(HOME.id, 2, ()))
+    made.disconnected(KEY, 11.0)
+    made.set_watched(m.Watched(HOME.id, 2, ()))
     assert made.connected(KEY, A) == []
 
 
 # When a member is dialled.
 
 
-def test_one_that_is_away_is_tried_every_second_or_two_until_it_is_back() -> None:
+def test_a_lost_member_is_dialled_every_second_or_two() -> None:
     made = core(A)
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     times = list[float]()
     while (due := made.next_deadline()) is not None and len(times) < 6:
         assert made.due(due - 0.01) == []
@@ -131,27 +131,27 @@ def test_one_that_is_away_is_tried_every_second_or_two_until_it_is_back() -> Non
     assert all((1.0 <= later - earlier <= 2.0 for earlier, later in pairwise(times)))
 
 
-def test_who_takes_connections_and_drops_them_is_not_dialled_in_a_circle() -> None:
+def test_a_member_that_drops_every_connection_is_not_dialled_in_a_tight_loop() -> None:
     """For three seconds, each connection lasts 50 ms."""
     made, dialled = core(A), 0
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     for step in range(60):
         now = 10.0 + step / 20
         if made.due(now):
             dialled += 1
             made.connected(KEY, A)
-            made.parted(KEY, now + 0.049)
+            made.disconnected(KEY, now + 0.049)
     assert 2 <= dialled <= 4
 
 
 def seconds_until_refused() -> float:
     """A process is being killed, and still listens for 50 ms after its connections have ended. Returns the seconds from
     that end until a connection is refused."""
-    made = parted(A, reached=A)
-    made.tried(KEY, A, Outcome.TAKEN, 10.0)
+    made = disconnected(A, reached=A)
+    made.attempt_failed(KEY, A, Outcome.ACCEPTED, 10.0)
     while (now := made.next_deadline()) is not None:
         assert made.due(now)
-        if made.tried(KEY, A, Outcome.TAKEN if now < 10.05 else Outcome.REFUSED, now):
+        if made.attempt_failed(KEY, A, Outcome.ACCEPTED if now < 10.05 else Outcome.REFUSED, now):
             return now - 10.0
     raise AssertionError("it is not tried again")
 
@@ -160,35 +160,35 @@ def test_a_process_that_is_being_killed_is_tried_again_soon() -> None:
     assert seconds_until_refused() < 0.2
 
 
-def test_where_a_connection_is_taken_and_comes_to_nothing_it_is_tried_again_soon_a_few_times() -> None:
+def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
     made = core(A)
     made.connected(KEY, A)
-    made.parted(KEY, 10.0)
+    made.disconnected(KEY, 10.0)
     now, waits = 10.0, list[float]()
-    for _ in range(SOON_TRIES + 1):
+    for _ in range(QUICK_RETRIES + 1):
         assert made.due(now)
-        assert made.tried(KEY, A, Outcome.TAKEN, now) == []
+        assert made.attempt_failed(KEY, A, Outcome.ACCEPTED, now) == []
         again = made.next_deadline()
         assert again is not None
         waits.append(again - now)
         now = again
-    assert all(SOON[0] - 1e-06 <= wait <= SOON[1] + 1e-06 for wait in waits[:-1])
-    assert waits[-1] >= AGAIN[0] - 1e-06
+    assert all(QUICK_RETRY[0] - 1e-06 <= wait <= QUICK_RETRY[1] + 1e-06 for wait in waits[:-1])
+    assert waits[-1] >= RETRY[0] - 1e-06
     made.due(now)
-    assert made.tried(KEY, A, Outcome.REFUSED, now) == [REFUSED]
+    assert made.attempt_failed(KEY, A, Outcome.REFUSED, now) == [REFUSED]
 
 
-def test_who_is_watched_no_more_or_in_no_mesh_is_let_be() -> None:
+def test_a_member_that_is_no_longer_watched_is_not_dialled() -> None:
     ends: list[Callable[[WatchedLinks], None]] = [
-        lambda made: made.watch(m.Watched(HOME.id, 1, ())),
+        lambda made: made.set_watched(m.Watched(HOME.id, 1, ())),
         lambda made: made.mesh_stopped(HOME.id),
     ]
     for end in ends:
         made = core(A)
-        made.parted(KEY, 10.0)
+        made.disconnected(KEY, 10.0)
         end(made)
         assert made.next_deadline() is None
-        made.parted(KEY, 11.0)
+        made.disconnected(KEY, 11.0)
         assert not made.due(11.0)
 
 
@@ -196,7 +196,7 @@ def test_a_client_is_not_dialled_whatever_its_record_names() -> None:
     """A router or firewall in front of the client would refuse the connection, and the client would be called down."""
     made = core(A, node=CLIENT)
     curve = x25519_public(CLIENT.curve)
-    made.parted(curve, 10.0)
+    made.disconnected(curve, 10.0)
     assert not made.due(10.0)
-    made.trying(curve, (A,))
-    assert not made.tried(curve, A, Outcome.REFUSED, 10.0)
+    made.set_dialled_endpoints(curve, (A,))
+    assert not made.attempt_failed(curve, A, Outcome.REFUSED, 10.0)

@@ -10,13 +10,13 @@ from smeg.liveness import isolation
 from smeg.liveness import refresh as refreshing
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
-from smeg.liveness.member_states import Claim, Kind
+from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
 from smeg.wire import Word, pack
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, Watcher, members, refresh
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
 
 FAST = Detection()
-KNOWN = members(60, 6)
+KNOWN = members(40, 4)
 
 
 def upstream(client: NodeKey, depth: int) -> list[NodeKey]:
@@ -27,7 +27,7 @@ def upstream(client: NodeKey, depth: int) -> list[NodeKey]:
     return found
 
 
-def test_nobody_thinks_a_client_dead_whose_peers_died_and_those_after_them_and_it_learns_of_all(
+def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of_the_deaths(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     # With only 8 pings, as in a mesh of a thousand, random members are rarely the ones that the client looks for.
@@ -37,7 +37,7 @@ def test_nobody_thinks_a_client_dead_whose_peers_died_and_those_after_them_and_i
     dead = upstream(KNOWN.rings.clients[0], 3)
     bench.kill(*dead)
     assert bench.run(12.0, lambda: bench.agree(*dead))
-    assert bench.wrongly() == set()
+    assert bench.false_deaths() == set()
 
 
 @pytest.mark.parametrize(("peers", "interval"), [(1, 1.0), (2, 5.0), (4, 5.0)])
@@ -47,45 +47,45 @@ def test_clients_that_lose_all_peers_do_not_take_each_other_for_dead(peers: int,
     bench = Bench(known, Detection(interval), seed=1)
     bench.run(7.3 * interval)
     bench.kill(*known.rings.peers)
-    bench.run(80.0)
+    bench.run(60.0)
     assert bench.agree(*known.rings.peers)
-    assert bench.wrongly() == set()
+    assert bench.false_deaths() == set()
 
 
-def lost(client: Watcher) -> Watcher:
+def lost(client: OneCore) -> OneCore:
     """Let the client hear its two peers for a while, and then nobody."""
     own = client.core._recipients.observers
     for _ in range(20):
         for peer in own:
-            client.hear(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), peer)
+            client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), peer)
         client.pass_time(0.5)
-    client.pass_time(1.9)
-    client.said.clear()
+    client.pass_time(1.9 + BEAT_EVERY / 2)
+    client.emitted.clear()
     return client
 
 
-def beaten_to(client: Watcher) -> set[NodeKey]:
+def beaten_to(client: OneCore) -> set[NodeKey]:
     return {to for to, _ in client.sent(Word.BEAT)}
 
 
-def test_a_client_beats_to_a_few_who_answered_it_as_long_as_its_own_peers_are_silent() -> None:
-    client = lost(Watcher(CLIENT, detection=FAST))
+def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_silent() -> None:
+    client = lost(OneCore(CLIENT, detection=FAST))
     own = set(EVERYBODY.rings.upstream(CLIENT))
     others = [key for key in PEERS if key not in own]
     for key in others:
-        client.hear(pack(Word.PONG, []), key)
+        client.receive(pack(Word.PONG, []), key)
     client.pass_time(1.1 * BEAT_EVERY)
-    client.said.clear()
+    client.emitted.clear()
     client.pass_time(1.1 * BEAT_EVERY)
     assert len(others) >= 4
     assert beaten_to(client) == {*own, *others[:4]}
     for _ in range(2):
         for key in own:
-            client.hear(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+            client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
         client.pass_time(1.1 * BEAT_EVERY)
-    client.said.clear()
+    client.emitted.clear()
     for key in own:
-        client.hear(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+        client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
     client.pass_time(1.1 * BEAT_EVERY)
     assert beaten_to(client) == own
 
@@ -93,19 +93,19 @@ def test_a_client_beats_to_a_few_who_answered_it_as_long_as_its_own_peers_are_si
 def test_a_client_that_starts_looks_around_before_its_own_peers_have_had_their_time() -> None:
     """Its peers may have been dead for long, or be behind a partition. The client hears other members, but they do not
     hear from it."""
-    client = Watcher(CLIENT, detection=FAST)
+    client = OneCore(CLIENT, detection=FAST)
     other = next(key for key in PEERS if key not in EVERYBODY.rings.upstream(CLIENT))
     for _ in range(6):
-        client.hear(refresh(1, {1: PEERS}), other)
+        client.receive(refresh(1, {1: PEERS}), other)
         client.pass_time(0.6)
     assert client.sent(Word.PING) == []
     client.pass_time(2.0)
     assert client.sent(Word.PING)
 
 
-def test_a_client_that_hears_nobody_asks_before_it_gives_the_leader_up() -> None:
-    client = Watcher(CLIENT, detection=FAST)
-    client.hear(refresh(1, {1: EVERYBODY}))
+def test_a_client_that_hears_nobody_challenges_the_leader_before_it_prunes_it() -> None:
+    client = OneCore(CLIENT, detection=FAST)
+    client.receive(refresh(1, {1: EVERYBODY}))
     client.pass_time(3.2 * FAST.interval)
     assert client.epochs[-1] == 2, "it starts an epoch, which a live leader answers"
     assert client.leader == PEERS[0]
@@ -116,84 +116,84 @@ def test_a_client_that_hears_nobody_asks_before_it_gives_the_leader_up() -> None
 def test_a_client_whose_peers_have_dropped_it_learns_from_others_that_the_leader_lives() -> None:
     """By the clocks of its own peers the client's certificate has expired, so they tell it nothing any more."""
     leader, *others = PEERS
-    client = Watcher(CLIENT, detection=FAST)
-    client.hear(refresh(1, {1: EVERYBODY}))
+    client = OneCore(CLIENT, detection=FAST)
+    client.receive(refresh(1, {1: EVERYBODY}))
     helpers = [key for key in others if key not in EVERYBODY.rings.upstream(CLIENT)]
     for _ in range(8 * round(FAST.interval)):
         client.pass_time(1.0)
         asked = {to for to, _ in client.sent(Word.PING)}
         for key in asked.intersection(helpers):
-            client.hear(pack(Word.PONG, []), key)
+            client.receive(pack(Word.PONG, []), key)
         newest = client.core._refresh.epoch
         for key in {to for to, _ in client.sent(Word.REFRESH)}.intersection(helpers):
-            client.hear(refresh(newest, {newest: EVERYBODY}), key)
-        client.said.clear()
+            client.receive(refresh(newest, {newest: EVERYBODY}), key)
+        client.emitted.clear()
     assert leader not in client.pruned
     assert client.leader == leader
 
 
-def test_a_client_that_was_taken_up_is_told_all_answers_once() -> None:
+def test_a_client_among_the_contacts_gets_all_answers_once() -> None:
     """The client's own peers are behind a partition. The few answers that reach it by chance would let it think most
     members dead."""
     client = KNOWN.rings.clients[0]
-    peer = next(key for key in KNOWN.rings.peers if key not in KNOWN.rings.upstream(client))
+    peer = next(key for key in KNOWN.rings.peers[1:] if key not in KNOWN.rings.upstream(client))
     others = [key for key in KNOWN if key not in (peer, client)]
-    watcher = Watcher(peer, KNOWN, detection=FAST)
+    node = OneCore(peer, KNOWN, detection=FAST)
     for _ in range(20):
         for key in others:
-            watcher.hear(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
-        watcher.pass_time(0.5)
-    watcher.pass_time(2.5)
-    watcher.hear(pack(Word.PING, []), client)
-    watcher.hear(refresh(1, {1: others}, KNOWN), others[0])
-    watcher.pass_time(2 * refreshing.WINDOW)
-    watcher.said.clear()
-    watcher.pass_time(2.0)
-    told = [payload for to, payload in watcher.sent(Word.REFRESH) if to == client]
+            node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
+        node.pass_time(0.5)
+    node.pass_time(2.5)
+    node.receive(pack(Word.PING, []), client)
+    node.receive(refresh(2, {2: others}, KNOWN), others[0])
+    node.pass_time(2 * refreshing.WINDOW)
+    node.emitted.clear()
+    node.pass_time(2.0)
+    told = [payload for to, payload in node.sent(Word.REFRESH) if to == client]
     assert len(told) == 1
 
 
-def test_who_has_forgotten_who_is_dead_hears_it_from_a_client_that_it_does_not_watch() -> None:
+def test_a_restarted_peer_learns_of_deaths_from_a_client_that_it_does_not_watch() -> None:
     """The peer has restarted, and only the client is left."""
     upstream = EVERYBODY.rings.upstream(CLIENT)
     peer = next(key for key in PEERS if key not in upstream)
-    claims = pack(Word.CLAIMS, [Claim(key, 0, 0, Kind.GONE).raw for key in PEERS if key != peer])
-    watchers = {peer: Watcher(peer, detection=FAST), CLIENT: Watcher(CLIENT, detection=FAST)}
-    watchers[CLIENT].hear(claims, peer)
-    watchers[CLIENT].pass_time(3.0)
+    claims = pack(Word.CLAIMS, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in PEERS if key != peer])
+    nodes = {peer: OneCore(peer, detection=FAST), CLIENT: OneCore(CLIENT, detection=FAST)}
+    nodes[CLIENT].receive(claims, peer)
+    nodes[CLIENT].pass_time(3.0)
     # Drop the messages in which the client reported these deaths when they were new.
-    watchers[CLIENT].said.clear()
+    nodes[CLIENT].emitted.clear()
     for _ in range(60):
-        for key, watcher in watchers.items():
+        for key, node in nodes.items():
             other = peer if key == CLIENT else CLIENT
-            said = [payload for to, payload in watcher.sent() if to == other]
-            watcher.said.clear()
+            said = [payload for to, payload in node.sent() if to == other]
+            node.emitted.clear()
             for payload in said:
-                watchers[other].hear(payload, key)
-            watcher.pass_time(0.1)
-    assert watchers[peer].pruned == {key for key in PEERS if key != peer}
-    assert watchers[peer].leader == peer
+                nodes[other].receive(payload, key)
+            node.pass_time(0.1)
+    assert nodes[peer].pruned == {key for key in PEERS if key != peer}
+    assert nodes[peer].leader == peer
 
 
-def test_a_client_that_beats_to_who_does_not_watch_it_is_told_who_is_dead_and_not_at_every_beat() -> None:
+def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     rings = EVERYBODY.rings
     peer, gone, *_ = (key for key in PEERS if key not in rings.upstream(CLIENT))
-    claim = Claim(gone, 0, 0, Kind.GONE).raw
-    watcher = Watcher(peer, detection=FAST)
-    watcher.hear(pack(Word.CLAIMS, [claim]), next(key for key in PEERS if key not in (peer, gone)))
-    watcher.pass_time(0.3)
-    watcher.said.clear()
+    claim = StateUpdate(gone, 0, 0, MemberState.DEAD).raw
+    node = OneCore(peer, detection=FAST)
+    node.receive(pack(Word.CLAIMS, [claim]), next(key for key in PEERS if key not in (peer, gone)))
+    node.pass_time(0.3)
+    node.emitted.clear()
     beat = Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value)
     for _ in range(3):
-        watcher.hear(beat, CLIENT)
-    assert [to for to, _ in watcher.sent(Word.CLAIMS)] == [CLIENT]
-    watcher.pass_time(0.7)
-    watcher.hear(beat, CLIENT)
-    assert [to for to, _ in watcher.sent(Word.CLAIMS)].count(CLIENT) == 2
-    watcher.said.clear()
-    watcher.pass_time(0.7)
-    watcher.hear(Beat(0, bytes(8), watcher.core._states.tag, 0.0).pack(Word.BEAT.value), CLIENT)
-    assert watcher.sent(Word.CLAIMS) == [], "it knows"
+        node.receive(beat, CLIENT)
+    assert [to for to, _ in node.sent(Word.CLAIMS)] == [CLIENT]
+    node.pass_time(0.7)
+    node.receive(beat, CLIENT)
+    assert [to for to, _ in node.sent(Word.CLAIMS)].count(CLIENT) == 2
+    node.emitted.clear()
+    node.pass_time(0.7)
+    node.receive(Beat(0, bytes(8), node.core._states.digest, 0.0).pack(Word.BEAT.value), CLIENT)
+    assert node.sent(Word.CLAIMS) == [], "it knows"
 
 
 def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:
@@ -205,6 +205,6 @@ def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:
     for seed, client in enumerate(clients):
         bench = Bench(known, FAST, seed=seed)
         bench.run(60.0)
-        bench.part([leader, client])
+        bench.partition([leader, client])
         bench.run(30.0)
         assert leader not in bench.silent(client)

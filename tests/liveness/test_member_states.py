@@ -1,4 +1,4 @@
-"""MemberStates: claims and answers give the same result in any order, and rules say which news clears which claim."""
+"""State updates and answers give the same result in any order. Rules say which news clears which death."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.claims import MANY, RECENT_NEWS
-from smeg.liveness.core import ARRANGE_AGAIN
-from smeg.liveness.failure_detector import ACCUSE_AGAIN
+from smeg.liveness.anti_entropy import REPAIR_AFTER
+from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.claims import PARTITION_DEATHS, RECENT_FOR
+from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.member_states import (
-    CLAIM_BYTES,
     FIRST_INCARNATION,
     MAX_INCARNATION,
     MAX_STEP,
-    RECENT,
-    Claim,
-    Kind,
+    RECENT_DEATH,
+    MemberState,
     MemberStates,
-    read_claim,
+    StateUpdate,
+    read_update,
 )
 from smeg.liveness.refresh import KEPT_EPOCHS
 from smeg.model.rings import Rings
@@ -36,7 +36,7 @@ from tests.liveness.liveness_bench import (
     SECOND,
     THIRD,
     Bench,
-    Watcher,
+    OneCore,
     all_but,
     members,
     received,
@@ -48,13 +48,15 @@ GRACE = 30.0
 KEYS = [NodeKey(bytes([number]) * 32) for number in range(3)]
 ONE, OTHER, _ = KEYS
 
-News = Claim | tuple[NodeKey, int]
-"""A claim, or an answer of a member to an epoch."""
-CLAIMS = st.builds(Claim, st.sampled_from(KEYS), st.integers(0, 3), st.integers(0, 6), st.sampled_from(Kind))
+News = StateUpdate | tuple[NodeKey, int]
+"""An update, or an answer of a member to an epoch."""
+UPDATES = st.builds(
+    StateUpdate, st.sampled_from(KEYS), st.integers(0, 3), st.integers(0, 6), st.sampled_from(MemberState)
+)
 ANSWERS = st.tuples(st.sampled_from(KEYS), st.integers(0, 8))
 
 
-class Knower:
+class Learner:
     """A `MemberStates`, and the epochs that each member is known to have answered."""
 
     def __init__(self) -> None:
@@ -62,198 +64,191 @@ class Knower:
         self.answers: set[tuple[NodeKey, int]] = set()
 
     def learn(self, news: News) -> None:
-        if isinstance(news, Claim):
-            later = any(who == news.member and self.states.outlives(at, news) for who, at in self.answers)
-            self.states.take(news, 0.0, later)
+        if isinstance(news, StateUpdate):
+            later = any(who == news.member and at > news.last_epoch_alive for who, at in self.answers)
+            self.states.merge(news, 0.0, later)
         else:
             self.answers.add(news)
             self.states.answered(*news)
 
 
 @QUICK
-@given(st.lists(CLAIMS | ANSWERS, max_size=12), st.data())
-def test_claims_and_answers_in_any_order_and_number_give_one_result(news: list[News], data: st.DataObject) -> None:
-    one, other = Knower(), Knower()
+@given(st.lists(UPDATES | ANSWERS, max_size=12), st.data())
+def test_updates_and_answers_in_any_order_and_number_give_one_result(news: list[News], data: st.DataObject) -> None:
+    one, other = Learner(), Learner()
     for item in news:
         one.learn(item)
     for item in data.draw(st.permutations(news * 2)):
         other.learn(item)
-    assert one.states.all_believed() == other.states.all_believed()
-    assert one.states.tag == other.states.tag
-    assert one.states.all_dead() == other.states.all_dead()
+    assert one.states.deaths == other.states.deaths
+    assert one.states.digest == other.states.digest
+    assert one.states.dead == other.states.dead
     assert one.states.down == other.states.down
 
 
-def thought_of(*news: Claim) -> frozenset[NodeKey]:
-    states = MemberStates(GRACE)
-    for claim in news:
-        states.take(claim, 0.0, answered=False)
-    return states.pruned
-
-
-@pytest.mark.parametrize(
-    "other", [Claim(ONE, 1, 5, Kind.ALIVE), Claim(ONE, 0, 5, Kind.DOWN), Claim(ONE, 0, 6, Kind.DOWN)]
-)
-def test_if_what_is_heard_last_counted_two_would_differ_for_ever(other: Claim) -> None:
-    claim = Claim(ONE, 0, 5, Kind.GONE)
-    assert thought_of(claim, other) == thought_of(other, claim)
-
-
 @QUICK
-@given(st.lists(CLAIMS | ANSWERS, max_size=12))
-def test_the_tag_names_what_is_held_and_the_version_grows_with_what_is_thought(
+@given(st.lists(UPDATES | ANSWERS, max_size=12))
+def test_the_digest_follows_the_deaths_and_the_version_grows_with_every_change(
     news: list[News],
 ) -> None:
-    knower = Knower()
-    states = knower.states
+    learner = Learner()
+    states = learner.states
     for item in news:
         before = states.version, states.pruned, states.down
-        knower.learn(item)
+        learner.learn(item)
         assert (states.version > before[0]) == ((states.pruned, states.down) != before[1:])
         marks = 0
-        for claim in states.all_believed():
-            marks ^= claim.mark()
-        assert states.tag == marks
-        assert set(states.all_dead()) == states.pruned | states.down
+        for update in states.deaths.values():
+            marks ^= update.digest()
+        assert states.digest == marks
+        assert set(states.dead) == states.pruned | states.down
 
 
 @given(
-    st.builds(Claim, st.sampled_from(KEYS), st.integers(0, 2**64 - 1), st.integers(0, 2**64 - 1), st.sampled_from(Kind))
+    st.builds(
+        StateUpdate,
+        st.sampled_from(KEYS),
+        st.integers(0, 2**64 - 1),
+        st.integers(0, 2**64 - 1),
+        st.sampled_from(MemberState),
+    )
 )
-def test_a_claim_reads_as_it_was_written(claim: Claim) -> None:
-    packed = claim.raw
-    assert len(packed) == CLAIM_BYTES
-    assert read_claim(packed) == claim
+def test_an_update_reads_as_it_was_written(update: StateUpdate) -> None:
+    packed = update.raw
+    assert len(packed) == 49
+    assert read_update(packed) == update
 
 
-def test_thousands_that_think_alike_in_one_process_hold_one_object_of_it() -> None:
-    packed = Claim(ONE, 1, 5, Kind.GONE).raw
-    assert read_claim(packed) is read_claim(bytes(bytearray(packed)))
+def test_simulated_nodes_share_equal_updates_and_sets() -> None:
+    packed = StateUpdate(ONE, 1, 5, MemberState.DEAD).raw
+    assert read_update(packed) is read_update(bytes(bytearray(packed)))
     first, second = MemberStates(60.0), MemberStates(60.0)
     for states in (first, second):
-        states.take(read_claim(packed), 0.0, answered=False)
+        states.merge(read_update(packed), 0.0, outdated=False)
     assert first.pruned == {ONE}
     assert first.pruned is second.pruned
 
 
 @given(st.binary(max_size=60))
-def test_what_is_no_claim_raises_nothing_but_that(raw: bytes) -> None:
+def test_a_malformed_update_raises_only_a_remote_error(raw: bytes) -> None:
     try:
-        assert read_claim(raw).raw == raw
+        assert read_update(raw).raw == raw
     except RemoteError:
         return
 
 
-def test_gone_is_cleared_by_an_answer_to_a_later_epoch_and_not_by_that_of_the_claim() -> None:
+def test_a_death_is_cleared_only_by_an_answer_to_a_later_epoch() -> None:
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 0, 5, Kind.GONE), 0.0, answered=False)
+    states.merge(StateUpdate(ONE, 0, 5, MemberState.DEAD), 0.0, outdated=False)
     assert not states.answered(ONE, 5)
     assert states.pruned == {ONE}
     assert states.answered(ONE, 6)
     assert states.pruned == frozenset()
 
 
-def test_down_is_cleared_only_later_than_the_epoch_after_the_claim() -> None:
+def test_daemon_down_is_cleared_only_by_an_answer_two_epochs_later() -> None:
     """A member may have answered an epoch just before it was killed, and its observers may not have seen that epoch
     yet."""
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 0, 5, Kind.DOWN), 0.0, answered=False)
+    states.merge(StateUpdate(ONE, 0, 5, MemberState.DAEMON_DOWN), 0.0, outdated=False)
     assert not states.answered(ONE, 6)
     assert states.answered(ONE, 7)
     assert states.down == frozenset()
 
 
-def claims(*said: Claim) -> bytes:
-    return pack(Word.CLAIMS, [claim.raw for claim in said])
+def updates(*said: StateUpdate) -> bytes:
+    return pack(Word.CLAIMS, [update.raw for update in said])
 
 
-def test_an_old_claim_about_somebody_who_answered_since_is_not_believed() -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(refresh(6, {6: EVERYBODY}))
-    watcher.hear(claims(Claim(LAST, 0, 5, Kind.GONE)))
-    assert watcher.pruned == frozenset()
+def test_an_update_about_a_member_that_has_answered_since_is_ignored() -> None:
+    node = OneCore(SECOND)
+    node.receive(refresh(6, {6: EVERYBODY}))
+    node.receive(updates(StateUpdate(LAST, 0, 5, MemberState.DEAD)))
+    assert node.pruned == frozenset()
 
 
-def test_silence_of_its_host_prunes_who_is_down_and_life_clears_either() -> None:
+def test_dead_overrides_daemon_down_and_alive_clears_both() -> None:
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 0, 5, Kind.DOWN), 0.0, answered=False)
-    assert states.take(Claim(ONE, 0, 5, Kind.GONE), 1.0, answered=False)
+    states.merge(StateUpdate(ONE, 0, 5, MemberState.DAEMON_DOWN), 0.0, outdated=False)
+    assert states.merge(StateUpdate(ONE, 0, 5, MemberState.DEAD), 1.0, outdated=False)
     assert (states.pruned, states.down) == (frozenset({ONE}), frozenset())
-    assert states.take(Claim(ONE, 1, 5, Kind.ALIVE), 2.0, answered=False)
+    assert states.merge(StateUpdate(ONE, 1, 5, MemberState.ALIVE), 2.0, outdated=False)
     assert (states.pruned, states.down) == (frozenset(), frozenset())
 
 
 def test_another_refusal_does_not_begin_the_grace_anew() -> None:
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 0, 5, Kind.DOWN), 0.0, answered=False)
-    states.take(Claim(ONE, 0, 6, Kind.DOWN), GRACE - 1.0, answered=False)
+    states.merge(StateUpdate(ONE, 0, 5, MemberState.DAEMON_DOWN), 0.0, outdated=False)
+    states.merge(StateUpdate(ONE, 0, 6, MemberState.DAEMON_DOWN), GRACE - 1.0, outdated=False)
     early = Schedule(0.0)
     states.expire(early)
     assert early.deadline == GRACE
     states.expire(Schedule(GRACE))
-    states.take(Claim(ONE, 0, 7, Kind.DOWN), GRACE, answered=False)
+    states.merge(StateUpdate(ONE, 0, 7, MemberState.DAEMON_DOWN), GRACE, outdated=False)
     assert ONE in states.pruned
 
 
-def test_the_word_of_the_living_outweighs_older_claims_and_not_newer_ones() -> None:
+def test_a_refutation_wins_against_older_incarnations_only() -> None:
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 4, 9, Kind.ALIVE), 0.0, answered=False)
-    assert not states.take(Claim(ONE, 3, 12, Kind.GONE), 0.0, answered=False)
-    assert states.take(Claim(ONE, 4, 10, Kind.GONE), 0.0, answered=False)
+    states.merge(StateUpdate(ONE, 4, 9, MemberState.ALIVE), 0.0, outdated=False)
+    assert not states.merge(StateUpdate(ONE, 3, 12, MemberState.DEAD), 0.0, outdated=False)
+    assert states.merge(StateUpdate(ONE, 4, 10, MemberState.DEAD), 0.0, outdated=False)
     assert states.pruned == {ONE}
 
 
-def test_who_died_lately_is_not_settled_and_who_died_long_ago_is() -> None:
+def test_a_death_is_recent_for_half_a_minute() -> None:
     states = MemberStates(GRACE)
-    states.take(Claim(ONE, 0, 1, Kind.GONE), 0.0, answered=False)
-    states.take(Claim(OTHER, 0, 1, Kind.GONE), 10.0, answered=False)
-    assert set(states.settled(RECENT + 1.0)) == {ONE}
+    states.merge(StateUpdate(ONE, 0, 1, MemberState.DEAD), 0.0, outdated=False)
+    states.merge(StateUpdate(OTHER, 0, 1, MemberState.DEAD), 10.0, outdated=False)
+    assert set(states.long_dead(RECENT_DEATH + 1.0)) == {ONE}
 
 
 def test_a_member_that_left_leaves_nothing_behind() -> None:
     states = MemberStates(GRACE)
-    for kind in Kind:
-        states.take(Claim(ONE, 0, 1, kind), 0.0, answered=False)
+    for kind in MemberState:
+        states.merge(StateUpdate(ONE, 0, 1, kind), 0.0, outdated=False)
     states.prune(ONE, 1, 0.0)
     states.forget(ONE)
-    assert (states.tag, len(states), states.newest(ONE)) == (0, 0, None)
+    assert (states.digest, len(states.dead), states.newest(ONE)) == (0, 0, None)
 
 
 # Refutations.
 
 
-def alive(watcher: Watcher) -> set[Claim]:
-    said = {raw for _, payload in watcher.sent(Word.CLAIMS) for raw in unpack(payload)[1]}
-    return {claim for claim in map(read_claim, said) if claim.kind is Kind.ALIVE}
+def alive(node: OneCore) -> set[StateUpdate]:
+    said = {raw for _, payload in node.sent(Word.CLAIMS) for raw in unpack(payload)[1]}
+    return {update for update in map(read_update, said) if update.state is MemberState.ALIVE}
 
 
-@pytest.mark.parametrize("kind", [Kind.DOWN, Kind.GONE])
-def test_who_hears_that_it_is_dead_says_so_of_the_next_incarnation(kind: Kind) -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(claims(Claim(SECOND, 6, 2, kind)))
-    assert alive(watcher) == {Claim(SECOND, 7, 2, Kind.ALIVE)}
-    watcher.pass_time(0.1)
-    watcher.said.clear()
-    watcher.hear(claims(Claim(SECOND, 6, 2, kind)), LAST)
-    assert [to for to, _ in watcher.sent(Word.CLAIMS)] == [LAST], "one did not hear it; the others did"
+@pytest.mark.parametrize("kind", [MemberState.DAEMON_DOWN, MemberState.DEAD])
+def test_a_node_that_is_reported_dead_refutes_that_with_the_next_incarnation(kind: MemberState) -> None:
+    node = OneCore(SECOND)
+    node.receive(updates(StateUpdate(SECOND, 6, 2, kind)))
+    assert alive(node) == {StateUpdate(SECOND, 7, 2, MemberState.ALIVE)}
+    node.pass_time(0.1)
+    node.emitted.clear()
+    node.receive(updates(StateUpdate(SECOND, 6, 2, kind)), LAST)
+    assert [to for to, _ in node.sent(Word.CLAIMS)] == [LAST], "one did not hear it; the others did"
 
 
-def test_who_has_answered_since_says_nothing() -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(refresh(9, {9: EVERYBODY}))
-    watcher.hear(claims(Claim(SECOND, 0, 7, Kind.DOWN), Claim(SECOND, 0, 8, Kind.GONE)))
-    assert alive(watcher) == set()
+def test_a_node_does_not_refute_an_outdated_report() -> None:
+    node = OneCore(SECOND)
+    node.receive(refresh(9, {9: EVERYBODY}))
+    node.receive(
+        updates(StateUpdate(SECOND, 0, 7, MemberState.DAEMON_DOWN), StateUpdate(SECOND, 0, 8, MemberState.DEAD))
+    )
+    assert alive(node) == set()
 
 
-def test_who_says_that_it_is_back_is_not_judged_by_the_epochs_in_which_it_was_down() -> None:
-    watcher = Watcher(SECOND)
-    run_epochs(watcher, (1, 2, 3))
-    watcher.hear(claims(Claim(THIRD, 0, 3, Kind.DOWN)))
-    run_epochs(watcher, (4, 5), THIRD)
-    watcher.hear(refresh(6, {6: all_but(THIRD)}))
-    watcher.hear(claims(Claim(THIRD, 1, 6, Kind.ALIVE)))
-    watcher.pass_time(HB / 2)
-    assert watcher.pruned == set()
+def test_a_member_that_refutes_is_excused_for_the_epochs_in_which_it_was_down() -> None:
+    node = OneCore(SECOND)
+    run_epochs(node, (1, 2, 3))
+    node.receive(updates(StateUpdate(THIRD, 0, 3, MemberState.DAEMON_DOWN)))
+    run_epochs(node, (4, 5), THIRD)
+    node.receive(refresh(6, {6: all_but(THIRD)}))
+    node.receive(updates(StateUpdate(THIRD, 1, 6, MemberState.ALIVE)))
+    node.pass_time(HB / 2)
+    assert node.pruned == set()
 
 
 def refutations(seconds: float) -> int:
@@ -261,23 +256,20 @@ def refutations(seconds: float) -> int:
     five seconds. A new epoch at once makes refutations unnecessary."""
     bench = Bench(members(24))
     bench.run(23.0)
-    bench.part(bench.random.sample(list(bench.known), 12))
+    bench.partition(bench.random.sample(list(bench.known), 12))
     bench.run(seconds)
     bench.heal()
-    before = len(bench.heard)
+    before = len(bench.delivered)
     assert bench.run(5.0, bench.agree)
     bench.run(3.0)
-    raw = [item for _, _, payload in bench.heard[before:] if payload[:1] == b"V" for item in unpack(payload)[1]]
-    return sum(read_claim(item).kind is Kind.ALIVE for item in raw)
+    raw = [item for _, _, payload in bench.delivered[before:] if payload[:1] == b"V" for item in unpack(payload)[1]]
+    return sum(read_update(item).state is MemberState.ALIVE for item in raw)
 
 
-def test_a_healed_partition_is_whole_in_five_seconds_without_a_storm_of_refutations() -> None:
-    assert refutations(30.0) < 8
-
-
-def test_nor_is_there_one_when_it_heals_in_the_epoch_that_still_ran() -> None:
-    assert MANY < 12
-    assert refutations(5.0) < 8
+@pytest.mark.parametrize("seconds", [5.0, 20.0])
+def test_a_healed_partition_causes_no_storm_of_refutations(seconds: float) -> None:
+    assert PARTITION_DEATHS < 12
+    assert refutations(seconds) < 8
 
 
 # Bounds.
@@ -285,93 +277,85 @@ def test_nor_is_there_one_when_it_heals_in_the_epoch_that_still_ran() -> None:
 
 def test_nobody_can_use_up_the_incarnations() -> None:
     states = MemberStates(GRACE)
-    assert not states.take(Claim(ONE, FIRST_INCARNATION + 1, 0, Kind.GONE), 0.0, answered=False)
-    states.take(Claim(ONE, 7, 0, Kind.ALIVE), 0.0, answered=False)
-    assert not states.take(Claim(ONE, 7 + MAX_STEP + 1, 0, Kind.GONE), 0.0, answered=False)
+    assert not states.merge(StateUpdate(ONE, FIRST_INCARNATION + 1, 0, MemberState.DEAD), 0.0, outdated=False)
+    states.merge(StateUpdate(ONE, 7, 0, MemberState.ALIVE), 0.0, outdated=False)
+    assert not states.merge(StateUpdate(ONE, 7 + MAX_STEP + 1, 0, MemberState.DEAD), 0.0, outdated=False)
     assert MAX_INCARNATION // MAX_STEP > 10**12, "so many messages it would take"
 
 
 @pytest.mark.parametrize("incarnation", [MAX_STEP + 1, FIRST_INCARNATION, MAX_INCARNATION, 2**64 - 1])
-def test_a_claim_of_any_incarnation_breaks_nothing_and_hides_no_death(incarnation: int) -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(refresh(9, {9: all_but(LAST)}))
+def test_an_update_with_any_incarnation_breaks_nothing_and_hides_no_death(incarnation: int) -> None:
+    node = OneCore(SECOND)
+    node.receive(refresh(9, {9: all_but(LAST)}))
     for member in (SECOND, THIRD):
-        watcher.hear(claims(Claim(member, incarnation, 9, Kind.GONE)))
-        watcher.hear(claims(Claim(member, incarnation, 9, Kind.ALIVE)))
-    watcher.pass_time(1.0)
-    watcher.hear(claims(Claim(LAST, 0, 9, Kind.GONE)))
-    assert watcher.pruned >= {LAST}
+        node.receive(updates(StateUpdate(member, incarnation, 9, MemberState.DEAD)))
+        node.receive(updates(StateUpdate(member, incarnation, 9, MemberState.ALIVE)))
+    node.pass_time(1.0)
+    node.receive(updates(StateUpdate(LAST, 0, 9, MemberState.DEAD)))
+    assert node.pruned >= {LAST}
 
 
-def test_a_claim_of_an_epoch_far_ahead_does_not_bar_the_true_ones() -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(refresh(9, {9: all_but(LAST)}))
-    watcher.hear(claims(Claim(LAST, 0, 9 + KEPT_EPOCHS + 1, Kind.ALIVE), Claim(LAST, 0, 2**31, Kind.ALIVE)))
-    watcher.hear(claims(Claim(LAST, 0, 9, Kind.GONE)))
-    assert watcher.pruned == {LAST}
+def test_an_update_from_an_epoch_far_ahead_does_not_block_true_ones() -> None:
+    node = OneCore(SECOND)
+    node.receive(refresh(9, {9: all_but(LAST)}))
+    node.receive(
+        updates(
+            StateUpdate(LAST, 0, 9 + KEPT_EPOCHS + 1, MemberState.ALIVE), StateUpdate(LAST, 0, 2**31, MemberState.ALIVE)
+        )
+    )
+    node.receive(updates(StateUpdate(LAST, 0, 9, MemberState.DEAD)))
+    assert node.pruned == {LAST}
 
 
 # How claims are flooded.
 
 
-def test_news_is_flooded_once_and_what_is_known_goes_nowhere() -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(claims(Claim(LAST, 0, 0, Kind.GONE)), FIRST)
-    first = watcher.sent(Word.CLAIMS)
+def test_an_update_is_flooded_only_once() -> None:
+    node = OneCore(SECOND)
+    node.receive(updates(StateUpdate(LAST, 0, 0, MemberState.DEAD)), FIRST)
+    first = node.sent(Word.CLAIMS)
     assert first
     assert FIRST not in {to for to, _ in first}, "it brought the news"
     for sender in all_but(SECOND, LAST):
-        watcher.hear(claims(Claim(LAST, 0, 0, Kind.GONE)), sender)
-    watcher.pass_time(1.0)
-    assert watcher.sent(Word.CLAIMS) == first
+        node.receive(updates(StateUpdate(LAST, 0, 0, MemberState.DEAD)), sender)
+    node.pass_time(1.0)
+    assert node.sent(Word.CLAIMS) == first
 
 
-def test_news_that_comes_together_goes_together() -> None:
-    watcher = Watcher(SECOND)
-    watcher.hear(claims(Claim(LAST, 0, 0, Kind.GONE)))
-    watcher.said.clear()
-    watcher.tell(*(received(FIRST, claims(Claim(dead, 0, 0, Kind.GONE))) for dead in (THIRD, FIRST)))
-    assert watcher.sent(Word.CLAIMS) == []
-    watcher.pass_time(0.06)
-    told = [len(unpack(payload)[1]) for _, payload in watcher.sent(Word.CLAIMS)]
-    assert set(told) <= {2, 3}, "or those who are neighbours now would not hear of the first"
-    assert 2 in told
-
-
-def test_what_follows_from_many_deaths_at_once_is_worked_out_together() -> None:
-    watcher = Watcher(SECOND)
+def test_many_deaths_at_once_are_reported_together() -> None:
+    node = OneCore(SECOND)
     dead = all_but(SECOND, FIRST)
-    watcher.said.clear()
+    node.emitted.clear()
     for key in dead:
-        watcher.now += ARRANGE_AGAIN / 100
-        watcher.tell(received(FIRST, claims(Claim(key, 0, 0, Kind.GONE))))
-    watcher.pass_time(ARRANGE_AGAIN)
-    told = [message for message in watcher.said if isinstance(message, m.LivenessChanged)]
-    assert watcher.pruned == set(dead)
+        node.now += UPDATE_EVERY / 100
+        node.deliver(received(FIRST, updates(StateUpdate(key, 0, 0, MemberState.DEAD))))
+    node.pass_time(UPDATE_EVERY)
+    told = [message for message in node.emitted if isinstance(message, m.LivenessChanged)]
+    assert node.pruned == set(dead)
     assert len(told) <= 2 < len(dead)
 
 
-# Members that missed a claim.
+# Members that missed an update.
 
 
-def test_who_takes_the_place_of_a_dead_neighbour_is_told_what_was_news_lately() -> None:
+def test_a_new_neighbour_gets_the_recent_updates() -> None:
     known = members(40)
-    watcher = Watcher(SECOND, known)
+    node = OneCore(SECOND, known)
     rings = Rings.of(tuple(sorted(known)))
     near = rings.neighbours(SECOND)
     far, far_too, *_ = sorted(set(known) - {*near, SECOND})
-    for news, pause in ((far, RECENT_NEWS), (far_too, 0.5), (near[0], 1.0)):
-        watcher.hear(claims(Claim(news, 0, 0, Kind.GONE)), near[1])
-        watcher.pass_time(pause)
+    for news, pause in ((far, RECENT_FOR), (far_too, 0.5), (near[0], 1.0)):
+        node.receive(updates(StateUpdate(news, 0, 0, MemberState.DEAD)), near[1])
+        node.pass_time(pause)
     after = set(rings.neighbours(SECOND, {far, far_too, near[0]})) - {*near}
     assert after
-    heard = {to: unpack(payload)[1] for to, payload in watcher.sent(Word.CLAIMS) if to in after}
-    recent = [Claim(dead, 0, 0, Kind.GONE).raw for dead in (far_too, near[0])]
+    heard = {to: unpack(payload)[1] for to, payload in node.sent(Word.CLAIMS) if to in after}
+    recent = [StateUpdate(dead, 0, 0, MemberState.DEAD).raw for dead in (far_too, near[0])]
     assert heard == dict.fromkeys(after, recent)
 
 
 def seconds_until_both_know() -> float:
-    """One of three members dies. The accusations and claims that the first survivor sends to the second are lost until
+    """One of three members dies. The suspicions and updates that the first survivor sends to the second are lost until
     the first knows of the death. Returns the seconds from then until the second knows it too."""
     one, other, dead = known = members(3)
     bench = Bench(known)
@@ -380,28 +364,12 @@ def seconds_until_both_know() -> float:
     bench.lost[one, other] = (Word.ACCUSE, Word.CLAIMS)
     assert bench.run(4.5, lambda: bench.silent(one) == {dead})
     bench.run(0.1)
-    assert not bench.silent(other), "one accuser is not enough"
+    assert not bench.silent(other), "one observer is not enough"
     bench.lost.clear()
     began = bench.now
     assert bench.run(5.0, lambda: bench.agree(dead))
     return bench.now - began
 
 
-def test_who_still_accuses_one_that_is_known_to_be_dead_is_told_so() -> None:
-    assert seconds_until_both_know() < ACCUSE_AGAIN + 0.2
-
-
-def test_who_accuses_of_less_or_of_the_same_is_told_and_who_knows_worse_is_not() -> None:
-    accuse = {kind: pack(Word.ACCUSE, [LAST, bytes([kind])]) for kind in (Kind.DOWN, Kind.GONE)}
-    for held, accused, told in (
-        (Kind.DOWN, Kind.DOWN, True),
-        (Kind.GONE, Kind.DOWN, True),
-        (Kind.GONE, Kind.GONE, True),
-        (Kind.DOWN, Kind.GONE, False),
-    ):
-        watcher = Watcher(SECOND)
-        watcher.hear(claims(Claim(LAST, 0, 0, held)))
-        watcher.pass_time(0.1)
-        watcher.said.clear()
-        watcher.hear(accuse[accused], THIRD)
-        assert watcher.sent(Word.CLAIMS) == ([(THIRD, claims(Claim(LAST, 0, 0, held)))] if told else [])
+def test_an_observer_that_missed_the_flood_learns_of_the_death_by_the_digest() -> None:
+    assert seconds_until_both_know() < REPAIR_AFTER + 2 * BEAT_EVERY

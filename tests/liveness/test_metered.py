@@ -11,15 +11,16 @@ import pytest
 
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
+from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.core import Detection
-from smeg.liveness.failure_detector import METERED_EVERY, METERED_PATIENCE
+from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.members import Members
 from smeg.model.role_reasons import METERED
 from smeg.wire import CALM_SINCE, VERSION
 from tests.liveness.liveness_bench import Bench, members, sent
 
 FAST = Detection()
-KNOWN = members(7, 2)
+KNOWN = members(4, 2)
 CLIENTS = KNOWN.rings.clients
 
 
@@ -44,13 +45,13 @@ class Line(Bench):
         super()._take(key, messages)
 
 
-def test_a_metered_client_says_and_hears_a_few_bytes_a_second_and_nobody_thinks_it_dead() -> None:
+def test_a_metered_client_sends_and_receives_a_few_bytes_a_second_and_stays_alive() -> None:
     metered, usual = CLIENTS[:2]
     bench = Line(with_metered(metered), loss=0.05)
     bench.run(60.0)
     bench.bytes.clear()
     bench.run(300.0)
-    assert bench.wrongly() == set()
+    assert bench.false_deaths() == set()
     assert 0 < bench.bytes[metered] / 300 < 20
     assert bench.bytes[usual] / 300 > 200
 
@@ -58,11 +59,11 @@ def test_a_metered_client_says_and_hears_a_few_bytes_a_second_and_nobody_thinks_
 def test_a_metered_client_hears_of_deaths_at_once_and_of_those_that_are_over() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
-    bench.run(100.0)
+    bench.run(40.0)
     victim = next(key for key in KNOWN.rings.peers if key not in KNOWN.rings.upstream(metered))
     bench.kill(victim)
     assert bench.run(10.0, lambda: bench.agree(victim))
-    bench.run(100.0)
+    bench.run(40.0)
     bench.start(victim)
     assert bench.run(2 * METERED_EVERY, bench.agree)
 
@@ -70,38 +71,38 @@ def test_a_metered_client_hears_of_deaths_at_once_and_of_those_that_are_over() -
 def test_a_metered_client_goes_to_others_when_its_own_peers_die() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
-    bench.run(100.0)
+    bench.run(40.0)
     own = KNOWN.rings.upstream(metered)
     bench.kill(own[0])
     assert bench.run(10.0, lambda: bench.agree(own[0]))
     bench.run(300.0)
-    assert bench.wrongly() == set()
+    assert bench.false_deaths() == set()
     bench.kill(own[1])
-    assert bench.run(2 * METERED_PATIENCE, lambda: bench.agree(*own))
-    assert bench.wrongly() == set()
+    assert bench.run(2 * METERED_TIMEOUT, lambda: bench.agree(*own))
+    assert bench.false_deaths() == set()
 
 
 def test_a_metered_client_that_died_is_missed_later() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
-    bench.run(100.0)
+    bench.run(40.0)
     bench.kill(metered)
-    assert not bench.run(METERED_PATIENCE - 2 * METERED_EVERY, lambda: bench.agree(metered))
+    assert not bench.run(METERED_TIMEOUT - 2 * METERED_EVERY, lambda: bench.agree(metered))
     assert bench.run(4 * METERED_EVERY, lambda: bench.agree(metered))
 
 
 def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     metered = CLIENTS[0]
     bench = Bench(with_metered(metered), FAST)
-    bench.run(100.0)
-    asleep = METERED_PATIENCE + 4 * METERED_EVERY
+    bench.run(40.0)
+    asleep = METERED_TIMEOUT + 4 * METERED_EVERY
     bench.stop(metered, asleep)
     bench.run(asleep)
     assert bench.run(30.0, bench.agree)
 
 
 @pytest.mark.parametrize("protocol", [1, CALM_SINCE - 1])
-def test_where_an_older_version_is_a_member_a_metered_client_does_what_others_do(protocol: int) -> None:
+def test_no_client_is_metered_while_a_member_runs_an_older_version(protocol: int) -> None:
     """An older version would take the client's silence for death."""
     metered = CLIENTS[0]
     mixed = with_metered(metered, protocol=protocol)

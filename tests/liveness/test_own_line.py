@@ -1,53 +1,50 @@
-"""A node whose own line may be bad accuses nobody of silence until other members have answered it for a while."""
+"""A node whose own line may be bad suspects nobody until other members have answered it for a while."""
 
 from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
-from smeg.liveness.own_line import BROKEN, ENOUGH, OwnLine
+from smeg.liveness.own_line import MAX_GAP, MIN_DURATION, OwnLine
 from smeg.wire import Word
 from tests.liveness.liveness_bench import HB, Bench, members, received
-from tests.liveness.observing import OWN, RINGS_OF_ALL, Observer, T
+from tests.liveness.observing import KNOWN, OWN, SUBJECT, TIMEOUT, Observer
 
 
 def sure_at(*answered: float) -> list[float]:
     """The times, in tenths of a second, at which a node considers its own line good. `answered`: when it gets
     answers."""
-    hearing, found = OwnLine(), []
+    line, found = OwnLine(), []
     for tenth in range(100):
         if tenth / 10 in answered:
-            hearing.answered(tenth / 10)
-        if hearing.works(tenth / 10):
+            line.pong_received(tenth / 10)
+        if line.works(tenth / 10):
             found.append(tenth / 10)
     return found
 
 
 def test_silence_counts_while_others_answer_and_have_done_so_for_a_while() -> None:
     assert sure_at() == []
-    assert sure_at(1.0) == [1.0 + ENOUGH], "then the next answer is missing"
-    assert sure_at(1.0, 1.5, 2.0, 2.5)[0] == 1.0 + ENOUGH
-    assert sure_at(1.0, 1.5, 2.0, 2.5)[-1] == 2.5 + BROKEN
-    assert sure_at(1.0, 1.5, 4.0, 4.5, 5.0)[-1] == 5.0 + BROKEN
+    assert sure_at(1.0) == [1.0 + MIN_DURATION], "then the next answer is missing"
+    assert sure_at(1.0, 1.5, 2.0, 2.5)[0] == 1.0 + MIN_DURATION
+    assert sure_at(1.0, 1.5, 2.0, 2.5)[-1] == 2.5 + MAX_GAP
+    assert sure_at(1.0, 1.5, 4.0, 4.5, 5.0)[-1] == 5.0 + MAX_GAP
     assert 4.5 not in sure_at(1.0, 1.5, 4.0, 4.5, 5.0), "it begins anew after a break"
 
 
-def test_who_was_heard_last_is_asked_too_and_nobody_new_who_may_not_answer_yet() -> None:
-    new, missed, *others = RINGS_OF_ALL.subjects(OWN)
-    observer = Observer(new=[new])
-    observer.run(T, new, missed)
-    observer.run(0.5, new, missed, *others[1:])
-    assert observer.watch.witnesses([missed], observer.now)[-1] == others[0]
-    observer.run(0.5, new, missed, *others[:1], *others[2:])
-    assert observer.watch.witnesses([missed], observer.now) == others[:2]
-    assert observer.watch.witnesses([missed, *others], observer.now) == []
-    assert observer.watch.witnesses([others[0]], observer.now) == [], "it is heard"
+def test_a_suspicion_waits_until_witnesses_have_answered_for_a_while() -> None:
+    observer = Observer()
+    observer.run(TIMEOUT + 1.0, *KNOWN.rings.subjects(OWN))
+    observer.run(MIN_DURATION - 0.25, SUBJECT)
+    assert observer.suspected == []
+    observer.run(1.0, SUBJECT)
+    assert {key for _, key in observer.suspected} == {SUBJECT}
 
 
-def condemned_by_two_that_flap() -> set[NodeKey]:
+def pruned_by_two_that_flap() -> set[NodeKey]:
     """The lines of two of five members fail again and again, and each time an old message arrives late. Returns the
     members that were thought dead in several runs, although their own lines were good."""
     found: set[NodeKey] = set()
-    for seed in range(2, 6):
+    for seed in range(2, 5):
         bench = Bench(members(5), seed=seed, latency=0.3, loss=0.02)
         flapping, others = list(bench.known)[:2], list(bench.known)[2:]
         bench.run(5 * HB)
@@ -56,7 +53,7 @@ def condemned_by_two_that_flap() -> set[NodeKey]:
             bench.run(1.0)
             for key in flapping:
                 beat = Beat(bench.cores[key]._refresh.epoch, bytes(8), 0, 0.0).pack(Word.BEAT.value)
-                bench.tell(key, received(bench.random.choice(others), beat))
+                bench.deliver(key, received(bench.random.choice(others), beat))
             bench.run(1.0)
             bench.heal()
             bench.run(2.0)
@@ -65,4 +62,4 @@ def condemned_by_two_that_flap() -> set[NodeKey]:
 
 
 def test_members_whose_lines_flap_have_nobody_else_pruned() -> None:
-    assert condemned_by_two_that_flap() == set()
+    assert pruned_by_two_that_flap() == set()

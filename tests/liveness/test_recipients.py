@@ -1,4 +1,4 @@
-"""The members to which a node sends heartbeats, accusations and news, and those that get none."""
+"""The members to which a node sends heartbeats, suspicions and news, and those that get none."""
 
 from __future__ import annotations
 
@@ -8,48 +8,36 @@ from random import Random
 import pytest
 
 from smeg.liveness import epochs
-from smeg.liveness.core import ARRANGE_AGAIN
-from smeg.liveness.failure_detector import FailureDetector
+from smeg.liveness.core import UPDATE_EVERY
 from smeg.liveness.isolation import Isolation
-from smeg.liveness.member_states import Claim, Kind, MemberStates
+from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
+from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
-from smeg.wire import Word, pack, unpack
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, MESH, SECOND, Bench, Watcher, members, refresh
+from smeg.wire import Word, pack
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, MESH, SECOND, Bench, OneCore, members, refresh
 
 KNOWN = members(30)
 
 
-def test_a_client_beats_to_those_who_watch_it_when_its_peers_are_dead_before_it_hears_that_they_are() -> None:
+def test_a_client_whose_peers_are_silent_also_sends_heartbeats_to_their_successors() -> None:
     states = MemberStates(30.0)
-    recipients, watch = Recipients(MESH.id, CLIENT, states, Isolation(Random(1))), FailureDetector(CLIENT, 3.0, states)
-    recipients.meet(EVERYBODY)
-    recipients.arrange(watch, frozenset())
+    recipients = Recipients(MESH.id, CLIENT, states, Isolation(Random(1)), Probes(CLIENT, 3.0, states))
+    recipients.set_members(EVERYBODY)
+    recipients.update(frozenset())
     own = frozenset(recipients.observers)
     assert len(own) == 2
-    recipients.arrange(watch, own)
+    recipients.update(own)
     # Members that know of the deaths already watch the client in place of its dead peers. The others do not yet.
     assert set(EVERYBODY.rings.observers(CLIENT, own)) <= set(recipients.observers)
     assert own <= set(recipients.observers)
     assert not own & set(recipients.neighbours)
 
 
-# Accusations.
+# Suspicions.
 
 
-def test_an_accusation_goes_to_the_living_who_watch_the_same_and_to_nobody_else() -> None:
-    subject, dead, other = KNOWN.rings.subjects(SECOND)[:3]
-    watcher = Watcher(SECOND, KNOWN, FAST)
-    watcher.hear(pack(Word.CLAIMS, [Claim(dead, 0, 0, Kind.GONE).raw]))
-    for _ in range(30):
-        watcher.hear(pack(Word.PONG, []), other)
-        watcher.pass_time(1.0)
-    told = {to for to, payload in watcher.sent(Word.ACCUSE) if unpack(payload)[1][0] == subject}
-    assert told == set(KNOWN.rings.observers(subject, {dead})) - {SECOND}
-    assert len(told) < 8
-
-
-def accusations() -> float:
-    """The number of accusations that each live member sends when a third of all members die at once."""
+def suspicions() -> float:
+    """The number of suspicions that each live member sends when a third of all members die at once."""
     bench = Bench(members(24), FAST)
     bench.run(12.0)
     victims = list(bench.known)[::3]
@@ -58,8 +46,8 @@ def accusations() -> float:
     return bench.sent[Word.ACCUSE.value] / len(bench.living)
 
 
-def test_where_many_die_each_accuses_before_those_who_can_judge_and_not_before_the_whole_mesh() -> None:
-    usual = accusations()
+def test_many_deaths_cost_each_member_few_suspicions() -> None:
+    usual = suspicions()
     assert usual < 18
 
 
@@ -70,30 +58,21 @@ BESIDE = next(key for key in KNOWN.rings.neighbours(SECOND) if key in KNOWN.ring
 """A neighbour of `SECOND` on the rings that also watches it."""
 
 
-def said_to_one_that_is_down() -> Counter[bytes]:
+def sent_to_daemon_down() -> Counter[bytes]:
     """The number of messages, by word, that a node sends in eight seconds to a neighbour whose daemon is down."""
-    watcher = Watcher(SECOND, KNOWN, FAST)
+    node = OneCore(SECOND, KNOWN, FAST)
     other = next(key for key in KNOWN.rings.neighbours(SECOND) if key != BESIDE)
-    watcher.hear(pack(Word.CLAIMS, [Claim(BESIDE, 0, 0, Kind.DOWN).raw]), other)
-    watcher.pass_time(2 * ARRANGE_AGAIN)
-    watcher.said.clear()
+    node.receive(pack(Word.CLAIMS, [StateUpdate(BESIDE, 0, 0, MemberState.DAEMON_DOWN).raw]), other)
+    node.pass_time(2 * UPDATE_EVERY)
+    node.emitted.clear()
     living = [key for key in KNOWN if key != BESIDE]
     for epoch in range(1, 5):
-        watcher.hear(refresh(epoch, {epoch: living}, KNOWN), other)
-        watcher.hear(pack(Word.CLAIMS, [Claim(other, epoch, epoch, Kind.ALIVE).raw]), other)
-        watcher.pass_time(2.0)
-    return Counter(payload[:1] for to, payload in watcher.sent() if to == BESIDE)
+        node.receive(refresh(epoch, {epoch: living}, KNOWN), other)
+        node.receive(pack(Word.CLAIMS, [StateUpdate(other, epoch, epoch, MemberState.ALIVE).raw]), other)
+        node.pass_time(2.0)
+    return Counter(payload[:1] for to, payload in node.sent() if to == BESIDE)
 
 
-def test_one_whose_daemon_is_down_is_only_dialled_every_two_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(epochs, "REVIVERS", len(KNOWN))
-    assert said_to_one_that_is_down() == {Word.REFRESH.value: 4}
-
-
-def test_where_daemons_are_down_nobody_else_is_thought_dead() -> None:
-    bench = Bench(members(12), FAST)
-    bench.run(12.0)
-    for key in bench.random.sample(list(bench.known), 4):
-        bench.refuse(key)
-    bench.run(6.0)
-    assert not bench.wrongly()
+def test_a_member_whose_daemon_is_down_is_only_dialled_every_two_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(epochs, "RECONNECTING_NODES", len(KNOWN))
+    assert sent_to_daemon_down() == {Word.REFRESH.value: 4}

@@ -1,0 +1,115 @@
+"""Compares the two digests in a heartbeat with this node's own, and has a lasting difference repaired.
+
+One digest stands for the replica of the membership documents, which the Membership actor repairs. The other stands for
+the members that are reported dead, which this file sends to the other node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container
+
+from smeg import messages as m
+from smeg.allowance import Allowances
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.liveness.beat import Beat
+from smeg.liveness.claims import Dissemination
+from smeg.liveness.member_states import MemberStates
+from smeg.liveness.probes import Probes
+from smeg.liveness.recipients import Recipients
+
+EMPTY_ROOT = bytes(8)
+"""The digest of an empty replica."""
+REPAIR_AFTER = 0.9
+"""seconds for which a digest may differ before a repair, because news may be on its way."""
+REPAIR_INTERVAL = 5.0
+"""seconds between two repairs with one member."""
+LOST_CLIENT_INTERVAL = 0.5
+"""seconds between two repairs with a lost client."""
+MAX_UNWATCHED = 1024
+"""unwatched members whose last repair is remembered."""
+
+
+class Mismatches:
+    """The watched members whose digest differs from this node's."""
+
+    def __init__(self) -> None:
+        self._repair_at: dict[NodeKey, float] = {}
+
+    def __contains__(self, key: NodeKey) -> bool:
+        return key in self._repair_at
+
+    def needs_repair(self, key: NodeKey, is_equal: bool, now: float) -> bool:
+        """Record the result of a comparison."""
+        if is_equal:
+            self._repair_at.pop(key, None)
+            return False
+        if now < self._repair_at.setdefault(key, now + REPAIR_AFTER):
+            return False
+        self._repair_at[key] = now + REPAIR_INTERVAL
+        return True
+
+    def keep_only(self, keys: Container[NodeKey]) -> None:
+        self._repair_at = {key: at for key, at in self._repair_at.items() if key in keys}
+
+
+class AntiEntropy:
+    def __init__(self, states: MemberStates, probes: Probes, recipients: Recipients, updates: Dissemination) -> None:
+        self._states = states
+        self._probes = probes
+        self._recipients = recipients
+        self._dissemination = updates
+        self.root = EMPTY_ROOT
+        """The digest of this node's replica."""
+        self._root_changed_at = 0.0
+        self._other_roots = Mismatches()
+        self._other_states = Mismatches()
+        self._root_repairs = Allowances(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
+        self._state_repairs = Allowances(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
+        self._reported: object = None
+        self._version = 0
+
+    def set_root(self, root: bytes, now: float) -> None:
+        self.root, self._root_changed_at = root, now
+
+    def update(self) -> None:
+        """The watched members have changed."""
+        self._other_roots.keep_only(self._probes.watched)
+        self._other_states.keep_only(self._probes.watched)
+
+    def compare(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
+        if sender in self._probes.watched:
+            repair_root = self._other_roots.needs_repair(sender, beat.root == self.root, now)
+            repair_states = self._other_states.needs_repair(sender, beat.states == self._states.digest, now)
+        elif sender in self._recipients.members:
+            # The sender takes this node for its observer, so it has missed some members or some deaths.
+            differs = beat.root != self.root and now > self._root_changed_at + REPAIR_AFTER
+            repair_root = differs and self._root_repairs.take(sender, now)
+            repair_states = self.is_lost_client(sender, beat) and self._state_repairs.take(sender, now)
+        else:
+            return []
+        out = self._dissemination.send_deaths(sender) if repair_states else []
+        return [*out, m.RootDiffers(self._recipients.mesh, sender)] if repair_root else out
+
+    def is_lost_client(self, sender: NodeKey, beat: Beat) -> bool:
+        """Whether a heartbeat comes from a client that disagrees on who is dead, and so on which peers watch it."""
+        if sender in self._probes.watched or beat.states == self._states.digest:
+            return False
+        members = self._recipients.members
+        return sender in members and not members.rings.is_peer(sender)
+
+    def report(self, now: float) -> list[Message]:
+        """Report which of the live watched members have the same replica, if that has changed."""
+        living = frozenset(key for key in self._probes.watched if key not in self._states.dead)
+        agreeing = frozenset(key for key in living if self._has_same_root(key, now))
+        report = (self.root, agreeing, living - agreeing)
+        if report == self._reported:
+            return []
+        self._reported = report
+        self._version += 1
+        return [m.Agreed(self._recipients.mesh, self._version, *report)]
+
+    def _has_same_root(self, key: NodeKey, now: float) -> bool:
+        # Over a metered line the next heartbeat may take a minute, so an older one counts.
+        is_current = self._root_changed_at < self._probes.watched[key].heard_at <= now or self._probes.is_metered(key)
+        return is_current and key not in self._other_roots

@@ -1,0 +1,140 @@
+"""Decides who leads, and when this node starts an epoch.
+
+- The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
+- In calm times, while no member changes its state, epochs are further apart, because heartbeats find dead members.
+- If no epoch comes for three intervals, any node starts one as a *challenge*. If the leader does not answer it, it is
+  pruned. This is rarely needed: the failure detector finds a dead leader sooner.
+- An isolated peer starts epochs itself, because the leader may be on the other side of a partition.
+
+Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from random import Random
+
+from smeg.documents.keys import NodeKey
+from smeg.liveness.isolation import Isolation
+from smeg.liveness.member_states import MemberStates
+from smeg.liveness.recipients import Recipients
+from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
+from smeg.schedule import Schedule
+
+CALM_INTERVALS = 24
+"""intervals between two epochs in calm times."""
+CALM_AFTER_INTERVALS = 6
+"""intervals without a change after which calm times begin."""
+ISOLATED_INTERVALS = (1.1, 1.3)
+"""The range of random intervals without an epoch after which an isolated peer starts one."""
+
+
+class Leadership:
+    def __init__(
+        self,
+        own: NodeKey,
+        refresh: Refresh,
+        states: MemberStates,
+        isolation: Isolation,
+        recipients: Recipients,
+        random: Random,
+        has_heartbeats: bool,
+    ) -> None:
+        self._own = own
+        self._refresh = refresh
+        self._interval = refresh.interval
+        self._states = states
+        self._isolation = isolation
+        self._recipients = recipients
+        self._random = random
+        self._has_heartbeats = has_heartbeats
+        self.leader: NodeKey | None = None
+        """As of the last `update`."""
+        self._waiting_since = 0.0
+        """When the last epoch began, or when the leader took over."""
+        self._last_change_at = 0.0
+        self._next_epoch_at: float | None = None
+        """None unless this node leads."""
+        self.challenge: int | None = None
+        """The epoch that the leader has to answer."""
+        self._isolated_intervals = ISOLATED_INTERVALS[0]
+
+    def begin(self, now: float) -> None:
+        self._waiting_since = self._last_change_at = now
+
+    def members_changed(self, now: float) -> None:
+        """A node that has been alone so far gives its first leader the full time."""
+        if self.leader in (None, self._own):
+            self._waiting_since = now
+
+    def update(self, now: float) -> None:
+        """The members or their states have changed."""
+        self._end_calm(now)
+        leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.dead), None)
+        if leader != self.leader:
+            self.leader, self._waiting_since, self.challenge = leader, now, None
+        if leader != self._own:
+            self._next_epoch_at = None
+        elif self._next_epoch_at is None:
+            self._next_epoch_at = now + self._jitter()
+
+    def _jitter(self) -> float:
+        """Two nodes that both believe that they lead should not start an epoch at the same moment."""
+        return self._random.random() * self._interval if self._refresh.epoch else 0.0
+
+    def stalled(self, seconds: float, now: float) -> None:
+        """Do not count a stall of this node as silence of the leader."""
+        self._waiting_since = min(now, self._waiting_since + seconds)
+
+    # Calm times.
+
+    def _is_calm(self, at: float) -> bool:
+        # Members of older versions do not know calm times, and would prune the leader.
+        is_possible = self._has_heartbeats and self._recipients.members.know_calm and not self._isolation.is_active
+        return is_possible and at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
+
+    def epoch_interval(self, now: float) -> float:
+        return CALM_INTERVALS * self._interval if self._is_calm(now) else self._interval
+
+    def _end_calm(self, now: float) -> None:
+        """Have the next epoch start within an interval."""
+        if self._is_calm(now):
+            self._waiting_since = max(self._waiting_since, now - self._interval)
+            if self._next_epoch_at is not None:
+                self._next_epoch_at = min(self._next_epoch_at, now + self._jitter())
+        self._last_change_at = now
+
+    # Epochs.
+
+    def epoch_began(self, epoch: int, now: float) -> None:
+        """An epoch that begins less than an interval before the timeout is a challenge, whoever has started it."""
+        is_isolated_peer = self._isolation.is_active and self._recipients.is_peer
+        is_late = self.leader not in (None, self._own) and now > self._timeout_at() - self._interval
+        self.challenge = epoch if is_late and not is_isolated_peer else None
+        self._waiting_since = now
+        self._isolated_intervals = self._random.uniform(*ISOLATED_INTERVALS)
+        if self._next_epoch_at is not None:
+            self._next_epoch_at = now + self.epoch_interval(now)
+
+    def _timeout_at(self) -> float:
+        """When this node stops waiting for the next epoch, or for the answer to the challenge."""
+        if self.challenge is not None:
+            return self._waiting_since + self._refresh.grace
+        if self._isolation.since is not None:
+            # The isolation has ended calm times, in which the last epoch may have been long ago.
+            since = max(self._waiting_since, self._isolation.since - self._interval)
+            return since + (self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS) * self._interval
+        calm_extra = CALM_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
+        return self._waiting_since + (SILENT_EPOCHS + calm_extra) * self._interval
+
+    def is_epoch_due(self, schedule: Schedule) -> bool:
+        """Whether this node has to start an epoch now. Also prunes a leader that has failed its challenge."""
+        if self.leader in (None, self._own) or self.leader in self._states.dead:
+            return schedule.is_due(self._next_epoch_at)
+        if not schedule.is_due(self._timeout_at()):
+            return False
+        if self.challenge is None:
+            return True
+        if not self._refresh.answered_after(self.leader, self.challenge - 1):
+            self._states.prune(self.leader, self._refresh.epoch, schedule.now)
+        self.challenge = None
+        return False

@@ -1,0 +1,137 @@
+"""In a quiet mesh a peer sends heartbeats to only two of its observers. Its death is found as fast as if all got
+them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from smeg.liveness.beat import BEAT_EVERY
+from smeg.liveness.own_beats import TO_ALL_EVERY, TO_ALL_FOR
+from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
+from smeg.model.members import Members
+from smeg.model.rings import RINGS
+from smeg.wire import Word
+from tests.liveness.liveness_bench import Bench, members
+
+TIMEOUT = 3.0
+KNOWN = members(16)
+
+
+def beats_of_each(bench: Bench, seconds: float) -> float:
+    before = bench.sent[Word.BEAT.value]
+    bench.run(seconds)
+    return (bench.sent[Word.BEAT.value] - before) / len(bench.living) / (seconds / BEAT_EVERY)
+
+
+def quiet(seed: int = 1, loss: float = 0.0, known: Members = KNOWN) -> Bench:
+    bench = Bench(known, seed=seed, loss=loss)
+    bench.run(12.0)
+    return bench
+
+
+def test_in_a_quiet_mesh_only_the_primary_observers_get_heartbeats() -> None:
+    bench = quiet()
+    assert beats_of_each(bench, 10.0) == pytest.approx(PRIMARY_OBSERVERS, abs=0.1)
+
+
+def test_all_observers_get_a_heartbeat_before_idle_connections_are_closed() -> None:
+    known = members(6)
+    bench = quiet(known=known)
+    heard = Counter[object]()
+    take = bench._take
+
+    def count(key, out):
+        messages = list(out)
+        for message in messages:
+            if getattr(message, "payload", b"")[:1] == Word.BEAT.value:
+                heard.update((key, to) for to in message.to)
+        take(key, messages)
+
+    bench._take = count
+    bench.run(TO_ALL_EVERY + 2 * TO_ALL_FOR)
+    observers = {(key, observer) for key in known for observer in known.rings.observers(key)}
+    assert observers <= heard.keys()
+
+
+def test_as_long_as_a_member_runs_release_1_all_observers_get_every_beat() -> None:
+    key, member = next(iter(KNOWN.items()))
+    old = KNOWN.change({key: replace(member, record=replace(member.record, protocol=1))})
+    assert beats_of_each(quiet(known=old), 10.0) > RINGS - 2
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
+    """This holds even if the peer dies right after a heartbeat to the first primary observer, when the second one has
+    not got its own yet."""
+    bench = quiet(seed)
+    victim = bench.random.choice(bench.living)
+    first = KNOWN.rings.observers(victim)[0]
+    heard = bench.cores[first]._probes.watched[victim].heard_at
+    assert bench.run(2.0, lambda: bench.cores[first]._probes.watched[victim].heard_at > heard)
+    bench.kill(victim)
+    assert bench.run(TIMEOUT, lambda: bench.agree(victim))
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_peer_that_dies_with_its_primary_observers_is_found_too(seed: int) -> None:
+    bench = quiet(seed)
+    victim = bench.random.choice(bench.living)
+    dead = [victim, *KNOWN.rings.observers(victim)[:PRIMARY_OBSERVERS]]
+    bench.kill(*dead)
+    assert bench.run(2 * TIMEOUT + 1.5, lambda: bench.agree(*dead))
+    assert not bench.false_deaths()
+
+
+def test_a_bad_link_to_a_primary_observer_prunes_nobody_and_costs_little() -> None:
+    bench = quiet()
+    subject = bench.living[5]
+    bench.sever(subject, KNOWN.rings.observers(subject)[0])
+    bench.run(10.0)
+    before = sum(bench.sent.values())
+    bench.run(10.0)
+    assert not bench.condemned
+    assert (sum(bench.sent.values()) - before) / 10.0 < 1.5 * len(KNOWN) * 6
+
+
+def test_a_primary_observer_whose_ping_is_answered_alerts_nobody() -> None:
+    bench = quiet()
+    subject = bench.living[5]
+    bench.lost[subject, KNOWN.rings.observers(subject)[0]] = (Word.BEAT,)
+    asked, told = bench.sent.get(Word.PING.value, 0), bench.sent.get(Word.MISSED.value, 0)
+    bench.run(10.0)
+    assert 5 <= bench.sent[Word.PING.value] - asked <= 10
+    assert bench.sent.get(Word.MISSED.value, 0) == told
+
+
+# A single watched member.
+
+
+def test_a_member_is_pinged_before_half_of_its_timeout_is_over() -> None:
+    member = WatchedMember(0.0, TIMEOUT)
+    assert member.ping_at == MISSED_AFTER * TIMEOUT - FIRST_PING_AHEAD
+    member.reset(2.0)
+    assert member.ping_at == 2.0 + MISSED_AFTER * TIMEOUT - FIRST_PING_AHEAD
+
+
+def test_an_observer_that_is_not_primary_counts_silence_only_after_an_alert() -> None:
+    member = WatchedMember(0.0, TIMEOUT, is_primary=False)
+    assert member.silence(100.0) == 0.0
+    member.expect_answer(2.9, 100.0)
+    assert member.silence(100.0) == MISSED_AFTER * TIMEOUT, "it has the other half to answer"
+    member.reset(101.0)
+    member.expect_answer(2.9, 101.5)
+    assert member.silence(102.0) == 1.0 + STAGGER, "it was heard here since"
+    assert member.ping_at == 101.0 + MISSED_AFTER * TIMEOUT - FIRST_PING_AHEAD, (
+        "and may be heard again before it is asked"
+    )
+
+
+def test_a_newcomer_keeps_the_time_until_its_first_beat() -> None:
+    member = WatchedMember(10.0, TIMEOUT, is_primary=False)
+    member.expect_answer(60.0, 1.0)
+    assert member.silence(9.0) == 0.0
+    member.set_primary(True, 2.0)
+    assert member.silence(9.0) < 0.0
