@@ -36,7 +36,7 @@ class Address(Protocol):
     Only the actor itself calls `arm` and `watch`.
     """
 
-    incarnation: int
+    actor_id: int
     """The number that the supervisor gives to each actor that it starts. 0 for actors without a supervisor."""
     alive: bool
     """False as soon as the actor has ended or failed."""

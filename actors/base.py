@@ -12,11 +12,11 @@ from collections.abc import Iterable
 from actors.address import Address, Role
 from actors.runtime import Runtime
 from actors.wiring import SNAPSHOTS, Directory
-from smeg.core import UNMOVED, Core, Message
+from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
 from smeg.messages import ActorFailed, ActorStopped, Release, Stop
 
-_KEPT = frozenset(SNAPSHOTS)
+_SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 
 
 class Actor:
@@ -66,39 +66,27 @@ class Actor:
             self.fail(failure)
 
     def _receive(self, message: Message, now: float) -> None:
-        # Every message passes here, so the rare cases are handled in `_receive_aside`.
-        if self._directory is None or isinstance(message, (Directory, Release, Stop)):
-            if not self._receive_aside(message, now):
-                return
-        else:
-            out = self.handle(message, now)
-            if out is UNMOVED:
-                return
-            if out:
-                self.emit(out)
-        address = self.address
-        if not address.waiting and (out := self.settle(now)):
-            self.emit(out)
-        address.arm(self.next_deadline())
-
-    def _receive_aside(self, message: Message, now: float) -> bool:
-        """Handle a message about the actor itself, or one that came too early. Returns whether the actor can work."""
         match message:
             case Stop():
                 self.end()
-                return False
+                return
             case Directory():
-                self._move_to(message, now)
+                self._use_directory(message, now)
             case Release():
                 self.release()
-            case _:
+            case _ if self._directory is None:
                 # The sender was started earlier than this actor, which cannot send any answers yet.
                 self._early.append(message)
-        return self._directory is not None
+            case _:
+                self.emit(self.handle(message, now))
+        if self._directory is not None:
+            if not self.address.waiting:
+                self.emit(self.settle(now))
+            self.address.arm(self.next_deadline())
 
     def end(self) -> None:
         """The actor was told to end, and has handled all earlier messages."""
-        self._finish(ActorStopped(self.name, self.address.incarnation))
+        self._finish(ActorStopped(self.name, self.address.actor_id))
 
     def fail(self, failure: Exception) -> None:
         """The actor has raised an exception, and ends."""
@@ -107,7 +95,7 @@ class Actor:
         else:
             text = f"{self.name} failed: {type(failure).__name__}: {failure}"
             problem = Problem("actor-failed", text, "it is started again")
-        self._finish(ActorFailed(self.name, self.address.incarnation, problem))
+        self._finish(ActorFailed(self.name, self.address.actor_id, problem))
 
     def _finish(self, last: Message) -> None:
         self.address.alive = False
@@ -124,13 +112,13 @@ class Actor:
         """Send each message to all actors that listen to its type."""
         directory = self._directory
         for message in messages:
-            if type(message) in _KEPT:
+            if type(message) in _SNAPSHOT_TYPES:
                 self._snapshots[type(message), getattr(message, "mesh", "")] = message
             if directory is not None:
                 for address in directory.addresses(message):
                     address.tell(message)
 
-    def _move_to(self, directory: Directory, now: float) -> None:
+    def _use_directory(self, directory: Directory, now: float) -> None:
         """Use a newer directory. Actors that are new in it get the snapshots that they missed."""
         before = self._directory
         if before is not None and directory.version <= before.version:
@@ -143,9 +131,9 @@ class Actor:
                 self.emit(self.handle(message, now))
             return
         for message in self._snapshots.values():
-            for place in directory.listeners(message):
-                address = directory.places.get(place)
-                if address is not None and address is not before.places.get(place):
+            for slot in directory.listeners(message):
+                address = directory.places.get(slot)
+                if address is not None and address is not before.places.get(slot):
                     address.tell(message)
 
 

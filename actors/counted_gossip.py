@@ -8,8 +8,8 @@ from collections.abc import Mapping
 from smeg import messages as m
 
 COUNT_EVERY = 2.0
-"""seconds between two looks at the counters. If nothing else wakes this actor, it is half as long again."""
-TELL_EVERY = 30.0
+"""seconds between two readings of the counters. If nothing else wakes the actor, it is 1.5 times as long."""
+REPORT_EVERY = 30.0
 """seconds between two reports while only heartbeats are counted."""
 
 
@@ -17,32 +17,32 @@ class CountedGossip:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self._look_at = self._tell_at = 0.0
-        self._told: dict[str, int] = {}
+        self._count_at = self._report_at = 0.0
+        self._reported: dict[str, int] = {}
         """The last report, without the counters of heartbeats that went as datagrams."""
 
     def begin(self, now: float) -> None:
-        self._look_at = now + COUNT_EVERY
+        self._count_at = now + COUNT_EVERY
 
     def is_due(self, now: float) -> bool:
-        return now >= self._look_at
+        return now >= self._count_at
 
     @property
     def wake_at(self) -> float:
-        """The latest time for the next look."""
-        return self._look_at + COUNT_EVERY / 2
+        """The latest time for the next reading."""
+        return self._count_at + COUNT_EVERY / 2
 
-    def tell(
+    def report(
         self, counters: Mapping[str, int], dropped: Mapping[str, int], beats: Mapping[str, int], now: float
     ) -> list[m.GossipCounted]:
         """A report, if one is due. `dropped`: messages that never reached a connection, by reason."""
-        self._look_at = now + COUNT_EVERY
+        self._count_at = now + COUNT_EVERY
         connections = counters.get("connections-in", 0) + counters.get("connections-out", 0)
         own = {f"dropped-{reason}": count for reason, count in dropped.items()}
         counted = {**counters, "connections": connections, **own}
-        if counted == self._told and now < self._tell_at:
+        if counted == self._reported and now < self._report_at:
             return []
-        self._told, self._tell_at = counted, now + TELL_EVERY
+        self._reported, self._report_at = counted, now + REPORT_EVERY
         with_beats = Counter(counted)
         with_beats.update(beats)
         return [m.GossipCounted(dict(with_beats))]

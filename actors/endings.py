@@ -68,7 +68,7 @@ class Endings:
         addresses = self._supervision.addresses(places)
         for address in addresses:
             address.tell(Stop())
-        waiting = {address.incarnation for address in addresses}
+        waiting = {address.actor_id for address in addresses}
         if not waiting:
             return then(now)
         self._stoppings.append(Stopping(waiting, now + limit, then))
@@ -83,20 +83,20 @@ class Endings:
         self._later.clear()
         self._stoppings.clear()
 
-    def waits_for(self, incarnation: int) -> bool:
-        return any(incarnation in stopping.waiting for stopping in self._stoppings)
+    def waits_for(self, actor_id: int) -> bool:
+        return any(actor_id in stopping.waiting for stopping in self._stoppings)
 
-    def wait_also(self, incarnation: int, other: Address) -> None:
+    def wait_also(self, actor_id: int, other: Address) -> None:
         """Every action that waits for the end of this actor also has to wait for the end of `other`."""
         for stopping in self._stoppings:
-            if incarnation in stopping.waiting:
-                stopping.waiting.add(other.incarnation)
+            if actor_id in stopping.waiting:
+                stopping.waiting.add(other.actor_id)
 
-    def ended(self, incarnation: int, now: float) -> list[Message]:
+    def ended(self, actor_id: int, now: float) -> list[Message]:
         """An actor has ended. Run the actions that have only waited for this."""
         out: list[Message] = []
         for stopping in list(self._stoppings):
-            stopping.waiting.discard(incarnation)
+            stopping.waiting.discard(actor_id)
             if not stopping.waiting:
                 self._stoppings.remove(stopping)
                 out += stopping.then(now)
@@ -110,8 +110,8 @@ class Endings:
             out += later.do(now)
         for stopping in [item for item in self._stoppings if item.deadline <= now]:
             self._stoppings.remove(stopping)
-            for incarnation in stopping.waiting:
+            for actor_id in stopping.waiting:
                 # The actor has not ended in time. Its place is free now, whatever it does later.
-                self._supervision.ended(incarnation)
+                self._supervision.ended(actor_id)
             out += stopping.then(now)
         return out

@@ -16,7 +16,7 @@ HELD_FOR = 5.0
 """The limits for messages that wait for a connection: messages and bytes for each receiver, receivers, and seconds. A
 receiver gets more time once a host on a slow line has accepted the connection."""
 
-ToSomebody = m.SendMember | m.SendGuest
+Outgoing = m.SendMember | m.SendGuest
 
 
 class Held:
@@ -25,10 +25,10 @@ class Held:
     def __init__(self, endpoints: tuple[Endpoint, ...], until: float) -> None:
         self.endpoints = endpoints
         self.until = until
-        self.messages: deque[ToSomebody] = deque()
+        self.messages: deque[Outgoing] = deque()
         self._bytes = 0
 
-    def add(self, message: ToSomebody) -> None:
+    def add(self, message: Outgoing) -> None:
         self.messages.append(message)
         self._bytes += len(message.payload)
         while len(self.messages) > HELD_MESSAGES or self._bytes > HELD_BYTES:
@@ -42,7 +42,7 @@ class HeldMessages:
         self._held: dict[bytes, Held] = {}
         self.dropped = 0
 
-    def add(self, curve: bytes, endpoints: tuple[Endpoint, ...], message: ToSomebody, now: float) -> None:
+    def add(self, curve: bytes, endpoints: tuple[Endpoint, ...], message: Outgoing, now: float) -> None:
         if len(self._held) < HELD_RECEIVERS or curve in self._held:
             self._held.setdefault(curve, Held(endpoints, now + HELD_FOR)).add(message)
         else:
@@ -53,7 +53,7 @@ class HeldMessages:
         if held := self._held.get(curve):
             held.until = max(held.until, until)
 
-    def take(self, curve: bytes) -> Iterable[ToSomebody]:
+    def take(self, curve: bytes) -> Iterable[Outgoing]:
         """There is a connection now. Returns the messages that have waited for it."""
         held = self._held.pop(curve, None)
         return held.messages if held is not None else ()

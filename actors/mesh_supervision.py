@@ -53,7 +53,7 @@ class MeshSupervision:
 
     def start(self, entry: MeshEntry) -> None:
         """Start the actors of a mesh. The caller has to publish the new directory."""
-        entry.cleaned = False
+        entry.has_cleaner = False
         making = self._makers.of_mesh()
         for role in OF_A_MESH:
             self._supervision.start((role, entry.stored.id), making.make(role, entry, self._meshes.values()))
@@ -61,7 +61,7 @@ class MeshSupervision:
         entry.stored = replace(entry.stored, documents=())
         # Tell Control before the new actors begin, because they may soon send it messages about this mesh.
         for control in self._supervision.addresses([(Role.CONTROL, "")]):
-            control.tell(entry.known())
+            control.tell(entry.announcement())
 
     def started(self, started: m.MeshStarted) -> Iterable[Message]:
         """The actors of the mesh report that it works."""
@@ -104,22 +104,22 @@ class MeshSupervision:
         mesh = entry.stored.id
         lost = [*entry.answer(None, entry.interrupted), *entry.interrupt()]
         again = self._endings.stop(places, GROUP_LIMIT, now, lambda at: self._load_after(wait, mesh, at))
-        return [entry.known(), *lost, *again, *self._publish()]
+        return [entry.announcement(), *lost, *again, *self._publish()]
 
-    def device_failed(self, mesh: str, incarnation: int) -> None:
+    def device_failed(self, mesh: str, actor_id: int) -> None:
         """A device actor has failed. If something waits for its end, it now also waits for a new actor that removes the
         interface."""
         over = self._endings.final or self._meshes[mesh].stopping
-        if over and self._endings.waits_for(incarnation) and (cleaner := self.clean_device(mesh)) is not None:
-            self._endings.wait_also(incarnation, cleaner)
+        if over and self._endings.waits_for(actor_id) and (cleaner := self.clean_device(mesh)) is not None:
+            self._endings.wait_also(actor_id, cleaner)
             cleaner.tell(m.Release())
             cleaner.tell(m.Stop())
 
     def store_failed(self, mesh: str, now: float) -> None:
         """If the store could not read the mesh, try again later."""
         entry = self._meshes.get(mesh)
-        if entry is not None and isinstance(entry.disk, m.LoadMesh):
-            entry.disk = None
+        if entry is not None and isinstance(entry.store_request, m.LoadMesh):
+            entry.store_request = None
             self._endings.after(LOAD_AGAIN, now, lambda _: self._load(mesh))
 
     def _load_after(self, wait: float, mesh: str, now: float) -> Iterable[Message]:
@@ -131,15 +131,15 @@ class MeshSupervision:
         entry = self._waiting(mesh)
         if entry is None:
             return []
-        entry.disk = m.LoadMesh(mesh)
-        return [entry.disk]
+        entry.store_request = m.LoadMesh(mesh)
+        return [entry.store_request]
 
     def loaded(self, stored: StoredMesh) -> Iterable[Message]:
         """The store has read the mesh: start its actors."""
         entry = self._waiting(stored.id)
         if entry is None:
             return []
-        entry.stored, entry.origin, entry.restarting, entry.disk = stored, Origin.RESUMED, False, None
+        entry.stored, entry.origin, entry.restarting, entry.store_request = stored, Origin.RESUMED, False, None
         self.start(entry)
         return self._publish()
 
@@ -181,9 +181,9 @@ class MeshSupervision:
         """A device actor that has failed cannot remove its interface. Start another one for that. Its messages reach
         nobody."""
         entry, place = self._meshes.get(mesh), (Role.DEVICE, mesh)
-        if entry is None or entry.cleaned or self._supervision.addresses([place]):
+        if entry is None or entry.has_cleaner or self._supervision.addresses([place]):
             return None
-        entry.cleaned = True
+        entry.has_cleaner = True
         address = self._supervision.start(place, self._makers.of_mesh().make(Role.DEVICE, entry, self._meshes.values()))
         address.tell(Directory(0, {}))
         return address
@@ -191,10 +191,10 @@ class MeshSupervision:
     def _forget(self, mesh: str) -> Iterable[Message]:
         self._supervision.forget(self._places(mesh))
         entry = self._meshes[mesh]
-        entry.disk = m.ForgetMesh(mesh, entry.ended)
+        entry.store_request = m.ForgetMesh(mesh, entry.ended)
         # `MeshStopped` is repeated here. The actors may have sent other messages after theirs, or failed before they
         # sent it.
-        return [*self._publish(), m.MeshStopped(mesh, entry.problem), entry.disk]
+        return [*self._publish(), m.MeshStopped(mesh, entry.problem), entry.store_request]
 
     def forgotten(self, mesh: str, kept: str) -> Iterable[Message]:
         """The store has deleted the mesh. If this node had keys of an admin, they are still in the folder `kept`."""

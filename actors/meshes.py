@@ -26,7 +26,7 @@ from smeg.model.ipv4 import network_of
 from smeg.model.stored import Ended, StoredMesh
 
 MAX_MESHES = 64
-KEPT_TICKETS = 256
+MAX_TICKETS = 256
 
 
 @dataclass(slots=True)
@@ -38,16 +38,16 @@ class MeshEntry:
     token: Token | None = None
     tickets: list[int] = field(default_factory=list)
     """The requests that wait until this mesh has started or is gone."""
-    asked: deque[int] = field(default_factory=lambda: deque(maxlen=KEPT_TICKETS))
+    forwarded: deque[int] = field(default_factory=lambda: deque(maxlen=MAX_TICKETS))
     """Requests that were passed on to the mesh. If its actors fail, they are answered here. A second answer does no
     harm."""
     started: bool = False
     stopping: bool = False
     restarting: bool = False
     """Whether its actors were ended and are not started again yet."""
-    cleaned: bool = False
+    has_cleaner: bool = False
     """Whether a device actor that failed was replaced by one that only removes the interface."""
-    disk: m.LoadMesh | m.ForgetMesh | None = None
+    store_request: m.LoadMesh | m.ForgetMesh | None = None
     """The request that the store has not answered yet. It is repeated if the store is replaced."""
     problem: Problem | None = None
     port: int = 0
@@ -55,7 +55,7 @@ class MeshEntry:
     ended: Ended | None = None
     """The reason to remember, if the mesh ended although nobody here asked for it."""
 
-    def known(self) -> m.MeshKnown:
+    def announcement(self) -> m.MeshKnown:
         """The state of the mesh, for the actors that display it."""
         joining = "joining" if self.origin is Origin.JOINED else "starting"
         return m.MeshKnown(self.stored.id, self.stored.name, "restarting" if self.restarting else joining)
@@ -65,18 +65,18 @@ class MeshEntry:
         tickets, self.tickets = self.tickets, []
         return [m.Reply(ticket, result, problem) for ticket in tickets]
 
-    def expect(self, request: m.Request) -> None:
+    def track_request(self, request: m.Request) -> None:
         """Remember a request that is passed on to the mesh. It is answered by the mesh, or when the mesh ends."""
         if request.command == "leave-mesh":
-            self.tickets = [*self.tickets[-KEPT_TICKETS:], request.ticket]
+            self.tickets = [*self.tickets[-MAX_TICKETS:], request.ticket]
         else:
-            self.asked.append(request.ticket)
+            self.forwarded.append(request.ticket)
 
     def interrupt(self) -> list[Message]:
         """Answer all requests that were passed on to the mesh: they were interrupted."""
-        asked = list(self.asked)
-        self.asked.clear()
-        return [m.Reply(ticket, problem=self.interrupted) for ticket in asked]
+        tickets = list(self.forwarded)
+        self.forwarded.clear()
+        return [m.Reply(ticket, problem=self.interrupted) for ticket in tickets]
 
     @property
     def interrupted(self) -> Problem:
@@ -95,7 +95,7 @@ class Meshes(dict[str, MeshEntry]):
         """Add the meshes that were on disk."""
         self.update((mesh.id, MeshEntry(mesh, Origin.RESUMED)) for mesh in stored)
 
-    def found(self, name: str, keys: Keys, ticket: int, routed: Collection[IPv4Network]) -> MeshEntry:
+    def create(self, name: str, keys: Keys, ticket: int, routed: Collection[IPv4Network]) -> MeshEntry:
         """Create a mesh, for a request. `routed` are the IPv4 networks that this host knows. Raises `LocalError`."""
         self._check_room()
         name = spelt(name)
@@ -130,8 +130,8 @@ class Meshes(dict[str, MeshEntry]):
         stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
         return self._add(MeshEntry(stored, Origin.JOINED, token, [ticket]))
 
-    def working(self, text: str) -> MeshEntry:
-        """The mesh with this name or id. Raises `LocalError`, also if the mesh does not work at the moment."""
+    def find_running(self, text: str) -> MeshEntry:
+        """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
         names = {mesh: entry.stored.name for mesh, entry in self.items()}
         entry = find_mesh(names, text, self)
         name = entry.stored.name

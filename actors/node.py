@@ -117,11 +117,11 @@ class Node(Actor):
         """Send a new directory to all actors. Returns the report for `status`."""
         directory = self._supervision.directory()
         before, control = self._directory, directory.places.get((Role.CONTROL, ""))
-        self._move_to(directory, self.runtime.now())
+        self._use_directory(directory, self.runtime.now())
         if control is not None and before is not None and control is not before.places.get((Role.CONTROL, "")):
             # A new Control actor has to know the meshes before it gets snapshots about them.
             for entry in self._meshes.values():
-                control.tell(entry.known())
+                control.tell(entry.announcement())
         for address in self._supervision.everybody():
             address.tell(directory)
         return [self._supervision.report()]
@@ -161,9 +161,9 @@ class Node(Actor):
                 return self._store_failed(message, now)
             case m.ActorFailed():
                 return self._actor_failed(message, now)
-            case m.ActorStopped(_, incarnation):
-                self._supervision.ended(incarnation)
-                return self._endings.ended(incarnation, now)
+            case m.ActorStopped(_, actor_id):
+                self._supervision.ended(actor_id)
+                return self._endings.ended(actor_id, now)
             case m.Reload():
                 return self._reloading.reload(None, now)
             case m.Shutdown(stays):
@@ -186,7 +186,7 @@ class Node(Actor):
             return []
         if self._makers.keys is not None:
             # The store was replaced. Requests to the one before may be lost, so they are repeated.
-            return [entry.disk for entry in self._meshes.values() if entry.disk is not None]
+            return [entry.store_request for entry in self._meshes.values() if entry.store_request is not None]
         self._makers.keys = Keys(loaded.identity, loaded.curve)
         self._meshes.resume(loaded.meshes)
         if self._only_removes:
@@ -260,7 +260,7 @@ class Node(Actor):
                 case "new-mesh":
                     self._check_may_found()
                     name = str(request.arguments.get("name", ""))
-                    return self._begin_mesh(self._meshes.found(name, keys, request.ticket, self._makers.cast.routed()))
+                    return self._begin_mesh(self._meshes.create(name, keys, request.ticket, self._makers.cast.routed()))
                 case "join-mesh":
                     token = str(request.arguments.get("token", ""))
                     if mesh := self._meshes.joined(token):
@@ -280,7 +280,7 @@ class Node(Actor):
                 case "backup-written":
                     return [m.NoteBackup(request.ticket, self._named(request.arguments.get("meshes")))]
                 case "root-exported":
-                    entry = self._meshes.working(str(request.arguments.get("mesh", "")))
+                    entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
                     return [m.NoteExport(request.ticket, entry.stored.id)]
                 case command if command in MESH_COMMANDS:
                     return self._ask_mesh(request)
@@ -298,11 +298,11 @@ class Node(Actor):
         return self._publish()
 
     def _ask_mesh(self, request: m.Request) -> Iterable[Message]:
-        entry = self._meshes.working(str(request.arguments.get("mesh", "")))
+        entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
         addresses = self._supervision.addresses([(ANSWERED_BY.get(request.command, Role.MESH), entry.stored.id)])
         if not addresses:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
-        entry.expect(request)
+        entry.track_request(request)
         addresses[0].tell(request)
         return []
 
@@ -324,15 +324,15 @@ class Node(Actor):
         return [self._supervision.report()]
 
     def _actor_failed(self, message: m.ActorFailed, now: float) -> Iterable[Message]:
-        incarnation = message.incarnation
-        place = self._supervision.place_of(incarnation)
+        actor_id = message.actor_id
+        place = self._supervision.place_of(actor_id)
         if place is None:
-            return self._endings.ended(incarnation, now)
+            return self._endings.ended(actor_id, now)
         role, mesh = place
         wait = self._supervision.failed(place, message.problem, now)
         if role is Role.DEVICE:
-            self._mesh_supervision.device_failed(mesh, incarnation)
-        out = self._endings.ended(incarnation, now)
+            self._mesh_supervision.device_failed(mesh, actor_id)
+        out = self._endings.ended(actor_id, now)
         if self._endings.final:
             return out
         if mesh:

@@ -12,10 +12,10 @@ from smeg.edges.system.underlay import local_addresses
 from smeg.local.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 
-LOOK_EVERY = 30.0
+REFRESH_EVERY = 30.0
 LOOK_SOON = 0.3
-"""seconds between two looks at this host's own addresses, and from a change that the kernel reports until the next
-look. Often several addresses change together."""
+"""seconds between two readings of this host's own addresses, and from a change that the kernel reports until the next
+reading. Often several addresses change together."""
 
 
 class OwnAddresses:
@@ -27,19 +27,19 @@ class OwnAddresses:
         self.descriptors = self._watch.descriptors
         self.discovery = Discovery()
         self.local = local_addresses()
-        self.look_at = now + LOOK_EVERY
+        self.refresh_at = now + REFRESH_EVERY
         self._found: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
         self._version = 0
         switchboard.is_near = read_links().lead_to
 
-    def notice(self, now: float) -> None:
-        """Look soon if the kernel says that an address has changed."""
+    def check_kernel(self, now: float) -> None:
+        """Refresh soon if the kernel reports that an address has changed."""
         if self._watch.changed():
-            self.look_at = min(self.look_at, now + LOOK_SOON)
+            self.refresh_at = min(self.refresh_at, now + LOOK_SOON)
 
-    def look(self, now: float) -> set[str]:
+    def refresh(self, now: float) -> set[str]:
         """Read this host's own addresses again. Returns those that are gone."""
-        self.look_at = now + LOOK_EVERY
+        self.refresh_at = now + REFRESH_EVERY
         before, found = self.local, local_addresses()
         # Another VPN may take over the default route. The address at which others know this host is still there, so it
         # stays.

@@ -51,7 +51,7 @@ class Supervision:
     def start(self, place: Place, actor: Actor) -> Address:
         """Start a new actor in this place. The others learn of it from the next directory."""
         self._incarnation += 1
-        actor.supervisor, actor.address.incarnation = self._node, self._incarnation
+        actor.supervisor, actor.address.actor_id = self._node, self._incarnation
         address = self._runtime.start(actor)
         entry = self._entries.setdefault(place, Entry(None, Backoff(self._runtime.random(f"backoff {place}"))))
         entry.address, entry.state = address, "running"
@@ -71,16 +71,16 @@ class Supervision:
     def everybody(self) -> list[Address]:
         return self.addresses(self._entries)
 
-    def place_of(self, incarnation: int) -> Place | None:
-        """The place of the actor with this incarnation. None if the actor was replaced."""
+    def place_of(self, actor_id: int) -> Place | None:
+        """The place of the actor with this actor_id. None if the actor was replaced."""
         for place, entry in self._entries.items():
-            if entry.address is not None and entry.address.incarnation == incarnation:
+            if entry.address is not None and entry.address.actor_id == actor_id:
                 return place
         return None
 
-    def ended(self, incarnation: int) -> None:
+    def ended(self, actor_id: int) -> None:
         """An actor has stopped, or is no longer waited for."""
-        place = self.place_of(incarnation)
+        place = self.place_of(actor_id)
         if place is not None:
             self._entries[place].address = None
 

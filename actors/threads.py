@@ -14,7 +14,7 @@ import pykka
 from actors.address import Address, Addressable
 from actors.logs import log
 from actors.runtime import INBOX_BOUND, URGENT
-from actors.watcher import Watcher
+from actors.watcher import Poller
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
@@ -23,40 +23,40 @@ from smeg.messages import Readable, Tick
 class ThreadInbox:
     """Passes messages to the thread of one actor. See `address.Address`."""
 
-    def __init__(self, watcher: Watcher) -> None:
-        self.incarnation = 0
+    def __init__(self, poller: Poller) -> None:
+        self.actor_id = 0
         self.alive = True
         self.dropped = 0
         self.waiting = 0
-        self.ticking = False
-        self.runner: pykka.ActorRef[ActorThread] | None = None
+        self.tick_pending = False
+        self.thread: pykka.ActorRef[ActorThread] | None = None
         """None until the actor is started."""
-        self._watcher = watcher
-        self._counting = threading.Lock()
+        self._poller = poller
+        self._lock = threading.Lock()
 
     def tell(self, message: Message) -> None:
-        if self.runner is None or not self.alive:
+        if self.thread is None or not self.alive:
             return
-        with self._counting:
+        with self._lock:
             if self.waiting >= INBOX_BOUND and not isinstance(message, URGENT):
                 self.dropped += 1
                 return
             self.waiting += 1
         with suppress(pykka.ActorDeadError):
-            self.runner.tell(message)
+            self.thread.tell(message)
 
-    def took(self, message: Message) -> None:
+    def dequeued(self, message: Message) -> None:
         """The actor is about to handle this message."""
-        with self._counting:
+        with self._lock:
             self.waiting -= 1
         if isinstance(message, Tick):
-            self.ticking = False
+            self.tick_pending = False
 
     def arm(self, deadline: float | None) -> None:
-        self._watcher.arm(self, deadline)
+        self._poller.arm(self, deadline)
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
-        self._watcher.watch(self, descriptors)
+        self._poller.watch(self, descriptors)
 
 
 class ActorThread(pykka.ThreadingActor):
@@ -64,30 +64,30 @@ class ActorThread(pykka.ThreadingActor):
 
     use_daemon_thread = True
 
-    def __init__(self, actor: Addressable, inbox: ThreadInbox, watcher: Watcher) -> None:
+    def __init__(self, actor: Addressable, inbox: ThreadInbox, poller: Poller) -> None:
         super().__init__()
         self._actor = actor
         self._inbox = inbox
-        self._watcher = watcher
+        self._poller = poller
 
     def on_receive(self, message: Message) -> None:
         inbox = self._inbox
         if not inbox.alive:
             # These messages came after the actor had ended, but before pykka ends the thread.
             return
-        inbox.took(message)
+        inbox.dequeued(message)
         self._actor.receive(message)
         if not inbox.alive:
             self.stop()
         elif isinstance(message, Readable):
-            self._watcher.watch_again(inbox, message.descriptors)
+            self._poller.watch_again(inbox, message.descriptors)
 
 
 class ThreadedRuntime:
     """See `runtime.Runtime`."""
 
     def __init__(self) -> None:
-        self._watcher = Watcher()
+        self._poller = Poller()
 
     def now(self) -> float:
         return time.monotonic()
@@ -102,12 +102,12 @@ class ThreadedRuntime:
         return os.urandom(size)
 
     def address(self, actor: Addressable) -> ThreadInbox:
-        return ThreadInbox(self._watcher)
+        return ThreadInbox(self._poller)
 
     def start(self, actor: Addressable) -> Address:
         inbox = actor.address
         assert isinstance(inbox, ThreadInbox), "this runtime has made it"
-        inbox.runner = ActorThread.start(actor, inbox, self._watcher)
+        inbox.thread = ActorThread.start(actor, inbox, self._poller)
         return inbox
 
     def failed(self, name: str, failure: Exception) -> None:

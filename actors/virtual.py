@@ -26,7 +26,7 @@ WALL_START = 1_800_000_000
 """Seconds since 1970 at virtual time 0."""
 
 
-ZENO = 1_000_000
+MAX_EVENTS_AT_ONCE = 1_000_000
 """events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
 once."""
 
@@ -43,24 +43,24 @@ class VirtualInbox:
         "_timer",
         "_waiting",
         "actor",
+        "actor_id",
         "alive",
         "dropped",
-        "high",
-        "incarnation",
+        "peak",
     )
 
     def __init__(self, host: VirtualHost, actor: Addressable) -> None:
         self.actor = actor
-        self.incarnation = 0
+        self.actor_id = 0
         self.alive = True
         self.dropped = 0
-        self.high = 0
+        self.peak = 0
         """The largest number of messages that ever waited."""
         self._host = host
         self._deadline: float | None = None
         """When the actor wants a `Tick`, by the host's clock."""
         self._timer: float | None = None
-        """When the runtime next calls `_ring` for this inbox, by the same clock."""
+        """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
         self._waiting: deque[Message] = deque()
 
@@ -73,30 +73,30 @@ class VirtualInbox:
             return
         waiting = self._waiting
         count = len(waiting)
-        if count >= self.high:
+        if count >= self.peak:
             if count >= INBOX_BOUND and not isinstance(message, URGENT):
                 self.dropped += 1
                 return
-            self.high = count + 1
+            self.peak = count + 1
         waiting.append(message)
         if not self._scheduled and not self._host.stopped:
             self._scheduled = True
             self._host.runtime._ready.append(self)
 
     def arm(self, deadline: float | None) -> None:
-        # If the deadline moves to a later time, the old timer stays, and checks the deadline when it rings.
+        # If the deadline moves to a later time, the old timer stays, and checks the deadline when it fires.
         if deadline == self._deadline:
             return
         self._deadline = deadline
         if deadline is not None and (self._timer is None or deadline < self._timer):
-            self._wind(deadline)
+            self._set_timer(deadline)
 
-    def _wind(self, deadline: float) -> None:
+    def _set_timer(self, deadline: float) -> None:
         self._timer = deadline
         runtime = self._host.runtime
-        runtime._calendar.add(max(self._host.when(deadline), runtime.time), self._ring, deadline)
+        runtime._calendar.add(max(self._host.when(deadline), runtime.time), self._fire, deadline)
 
-    def _ring(self, timer: float) -> None:
+    def _fire(self, timer: float) -> None:
         if self._timer != timer:
             return
         self._timer = None
@@ -104,15 +104,15 @@ class VirtualInbox:
         if deadline is None or not self.alive:
             return
         if deadline > self._host.now():
-            self._wind(deadline)
+            self._set_timer(deadline)
             return
         self._deadline = None
         self.tell(_TICK)
 
-    def rewind(self) -> None:
+    def reset_timer(self) -> None:
         """The host's clock runs at another rate now, so set the timer again."""
         if self._deadline is not None:
-            self._wind(self._deadline)
+            self._set_timer(self._deadline)
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
         raise AssertionError("nothing can be read in virtual time")
@@ -122,7 +122,7 @@ class VirtualInbox:
         if self.alive:
             message = self._waiting.popleft()
             if self._host.runtime.tracing:
-                self._host.runtime._note(self._host.name, self.actor.name, message)
+                self._host.runtime._add_to_trace(self._host.name, self.actor.name, message)
             self.actor.receive(message)
         if not self.alive:
             self._waiting.clear()
@@ -144,7 +144,7 @@ class VirtualHost:
         """Whether the host's actors are paused. See `stop`."""
         self._inboxes: list[VirtualInbox] = []
         self._entropy: Random | None = None
-        self._born = 0
+        self._generators = 0
 
     def now(self) -> float:
         return (self.runtime.time - self.offset) * self.rate
@@ -153,7 +153,7 @@ class VirtualHost:
         """The first virtual time at which this host's clock says `now`."""
         at = now / self.rate + self.offset
         while (at - self.offset) * self.rate < now:
-            # With a time that was rounded down, a timer would ring too early, again and again.
+            # With a time that was rounded down, a timer would fire too early, again and again.
             at = math.nextafter(at, math.inf)
         return at
 
@@ -161,8 +161,8 @@ class VirtualHost:
         return WALL_START + math.floor(self.runtime.time + self.wall_error)
 
     def random(self, name: str) -> Random:
-        self._born += 1
-        return Random(f"{self.runtime.seed}/{self.name}/{name}/{self._born}")
+        self._generators += 1
+        return Random(f"{self.runtime.seed}/{self.name}/{name}/{self._generators}")
 
     def entropy(self, size: int) -> bytes:
         if self._entropy is None:
@@ -187,7 +187,7 @@ class VirtualHost:
     @property
     def deepest_inbox(self) -> int:
         """The most messages that ever waited for one actor, since the start or the last crash."""
-        return max((inbox.high for inbox in self._inboxes), default=0)
+        return max((inbox.peak for inbox in self._inboxes), default=0)
 
     @property
     def actors(self) -> list[Addressable]:
@@ -200,7 +200,7 @@ class VirtualHost:
         self.rate = rate
         self.offset = self.runtime.time - now / rate
         for inbox in self._inboxes:
-            inbox.rewind()
+            inbox.reset_timer()
 
     def stop(self) -> None:
         """Pause all actors, like SIGSTOP. Their messages wait, and so does at most one tick for each. No actor may call
@@ -239,7 +239,7 @@ class VirtualRuntime:
         """Whether actors may fail. For runs that test supervision."""
         self.failures: list[tuple[str, Exception]] = []
         self.delivered = 0
-        self._chance = Random(f"{seed}/order").random
+        self._random = Random(f"{seed}/order").random
         self._ready: list[VirtualInbox] = []
         self._calendar = CalendarQueue()
         self._trace = blake2b(digest_size=16)
@@ -260,7 +260,7 @@ class VirtualRuntime:
         """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns whether it was
         true.
 
-        Raises an exception for the first failure of an actor, and if timers keep ringing while no time passes.
+        Raises an exception for the first failure of an actor, and if timers keep firing while no time passes.
         """
         collecting = gc.isenabled()
         # Hardly any object here is in a reference cycle, and searching for cycles takes as long as everything else.
@@ -289,17 +289,17 @@ class VirtualRuntime:
                 rounds = 0
             else:
                 rounds += 1
-                if rounds > ZENO:
+                if rounds > MAX_EVENTS_AT_ONCE:
                     raise RuntimeError(
                         f"time stands still at {self.time:.3f} s, seed {self.seed}: a deadline lies in the past"
                     )
             call(argument)
 
     def _drain(self) -> None:
-        ready, chance = self._ready, self._chance
+        ready, random = self._ready, self._random
         while ready:
             count = len(ready)
-            at = int(chance() * count) if count > 1 else 0
+            at = int(random() * count) if count > 1 else 0
             inbox = ready[at]
             inbox.step()
             self.delivered += 1
@@ -311,7 +311,7 @@ class VirtualRuntime:
                 name, failure = self.failures.pop()
                 raise RuntimeError(f"{name} failed at {self.time:.3f} s, seed {self.seed}") from failure
 
-    def _note(self, host: str, actor: str, message: object) -> None:
+    def _add_to_trace(self, host: str, actor: str, message: object) -> None:
         self._trace.update(f"{self.time:.9f} {host} {actor} {describe(message)}\n".encode())
 
     @property

@@ -13,6 +13,9 @@ from actors.address import Address, Role
 from smeg import messages as m
 from smeg.core import Message
 
+Slot = tuple[Role, str]
+"""A role and a mesh id. The mesh id is empty for the daemon's own actors. One actor at a time runs in each slot."""
+
 OF_A_MESH = (Role.DEVICE, Role.PATHS, Role.MEMBERSHIP, Role.HEARTBEAT, Role.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
@@ -201,15 +204,14 @@ class Directory:
     """The addresses of all actors. The newest version counts."""
 
     version: int
-    places: Mapping[tuple[Role, str], Address] = field(repr=False)
-    """By role and mesh id. The mesh id is empty for the daemon's own actors."""
-    _found: dict[tuple[object, ...], tuple[Address, ...]] = field(
+    places: Mapping[Slot, Address] = field(repr=False)
+    _cache: dict[tuple[object, ...], tuple[Address, ...]] = field(
         default_factory=dict, init=False, repr=False, compare=False
     )
     """The results of `addresses`, by everything that they depend on."""
 
-    def listeners(self, message: Message) -> list[tuple[Role, str]]:
-        """The places that listen to `message`, in the order of the table."""
+    def listeners(self, message: Message) -> list[Slot]:
+        """The slots that listen to `message`, in the order of the table."""
         mesh = getattr(message, "mesh", "")
         if isinstance(message, m.Received):
             return [(BY_CHANNEL[message.channel], mesh)]
@@ -222,9 +224,9 @@ class Directory:
         kind = type(message)
         mesh = message.mesh.id if kind is m.SaveMesh else getattr(message, "mesh", "")
         key = (kind, mesh, message.channel) if kind is m.Received else (kind, mesh)
-        found = self._found.get(key)
+        found = self._cache.get(key)
         if found is None:
-            places = self.listeners(message)
-            found = tuple(self.places[place] for place in places if place in self.places)
-            self._found[key] = found
+            slots = self.listeners(message)
+            found = tuple(self.places[slot] for slot in slots if slot in self.places)
+            self._cache[key] = found
         return found

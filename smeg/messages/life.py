@@ -80,7 +80,7 @@ class ActorFailed:
     """An actor has raised an exception. The runtime sends this to `Node`."""
 
     name: str
-    incarnation: int
+    actor_id: int
     problem: Problem
 
 
@@ -89,7 +89,7 @@ class ActorStopped:
     """An actor has ended and released everything that it held."""
 
     name: str
-    incarnation: int
+    actor_id: int
 
 
 @dataclass(frozen=True, slots=True)

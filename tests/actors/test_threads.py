@@ -78,9 +78,9 @@ def _start(pipe: tuple[int, int]) -> Iterator[Start]:
     runtime = ThreadedRuntime()
     probes: list[Probe] = []
 
-    def begin(supervisor: Address | None = None, incarnation: int = 0) -> tuple[Probe, Address]:
+    def begin(supervisor: Address | None = None, actor_id: int = 0) -> tuple[Probe, Address]:
         probe = Probe(runtime)
-        probe.supervisor, probe.address.incarnation = supervisor, incarnation
+        probe.supervisor, probe.address.actor_id = supervisor, actor_id
         probes.append(probe)
         address = runtime.start(probe)
         address.tell(Directory(1, {}))
@@ -323,7 +323,7 @@ def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
     start: Start, caplog: pytest.LogCaptureFixture
 ) -> None:
     above, supervisor = start()
-    probe, address = start(supervisor=supervisor, incarnation=7)
+    probe, address = start(supervisor=supervisor, actor_id=7)
 
     def fail(message: Message, now: float) -> Iterable[Message]:
         raise LocalError("broken", "it broke", "mend it")
@@ -333,7 +333,7 @@ def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
     assert above.wait(lambda: bool(above.got))
     (failed,) = above.got
     assert isinstance(failed, m.ActorFailed)
-    assert (failed.name, failed.incarnation, failed.problem.code) == (probe.name, 7, "broken")
+    assert (failed.name, failed.actor_id, failed.problem.code) == (probe.name, 7, "broken")
     assert probe.closed.is_set()
     assert not address.alive
     assert [vars(record)["fields"]["actor"] for record in caplog.records] == [probe.name]
@@ -352,7 +352,7 @@ def test_when_one_fails_the_others_go_on(start: Start) -> None:
 
 def test_an_actor_that_ends_says_so_after_it_let_go(start: Start) -> None:
     above, supervisor = start()
-    probe, address = start(supervisor=supervisor, incarnation=3)
+    probe, address = start(supervisor=supervisor, actor_id=3)
     above.does = lambda message, now: [] if probe.closed.is_set() else [][0]
     address.tell(m.Resolved())
     address.tell(m.Stop())

@@ -187,7 +187,7 @@ def test_a_run_about_failures_goes_on() -> None:
 
 
 def test_a_deadline_that_stays_in_the_past_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("actors.virtual.ZENO", 1000)
+    monkeypatch.setattr("actors.virtual.MAX_EVENTS_AT_ONCE", 1000)
     runtime = VirtualRuntime(3)
     probe, _ = started(runtime.host("a"))
     probe.deadline = -1.0

@@ -26,7 +26,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.events import Reason, Seen
+from smeg.edges.gossip.events import AddressReported, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.local.settings import Keys
 from smeg.model.members import Members
@@ -34,7 +34,7 @@ from tests.builders import Desk, MadeMesh, Node, grant
 from tests.edges.transports import HOST, fill, free_port
 
 LIMITS = Limits(
-    handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_most=2.0, heartbeat=0.2, heartbeat_timeout=0.6
+    handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0, heartbeat=0.2, heartbeat_timeout=0.6
 )
 """`connect` is long because the machine may stall this process. With a shorter limit, a host that refuses connections
 could then seem silent."""
@@ -214,7 +214,7 @@ def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     observer, daemon = reached(place, port)
 
     daemon.send_signal(signal.SIGSTOP)
-    assert observer.until(lambda: observer.failures(Reason.PUT_OFF) >= 2)
+    assert observer.until(lambda: observer.failures(Reason.HANDSHAKE_TIMEOUT) >= 2)
     assert observer.evidence == []
     daemon.send_signal(signal.SIGCONT)
     assert observer.until(lambda: observer.reaches(PEER))
@@ -338,5 +338,7 @@ def test_who_alone_says_where_this_host_is_seen_makes_it_dial_another(place: Pla
     assert observer.dials(PEER)
     assert observer.count("dialled") == 1
 
-    observer.said += observer.actor._tell((Seen(x25519_public(PEER.curve), bytes([192, 0, 2, 7])),), time.monotonic())
+    observer.said += observer.actor._handle_events(
+        (AddressReported(x25519_public(PEER.curve), bytes([192, 0, 2, 7])),), time.monotonic()
+    )
     assert set(observer.actor.transport.dialled()) == {x25519_public(node.curve) for node in (PEER, other)}

@@ -13,14 +13,21 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.beat_datagrams import ASKED, OFFER_AGAIN, OFFER_LAST, REPEATED, TRIALS, BeatDatagrams
-from smeg.edges.gossip.sealed_beats import KEY, MOST_MESHES, NUMBER, name_of, seal, unseal
+from smeg.edges.gossip.beat_datagrams import (
+    FULL_REPEATS,
+    MAX_TRIALS,
+    OFFER_FIRST_WAIT,
+    OFFER_MAX_WAIT,
+    PINGS_UNTIL_FALLBACK,
+    BeatDatagrams,
+)
+from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY
 from smeg.wire import Word, unpack
 from tests.edges.transports import HOST, free_port
 
-SENDER, HEARER = b"s" * 32, b"h" * 32
+SENDER, RECEIVER = b"s" * 32, b"h" * 32
 BEAT = Word.BEAT.value + bytes(BEAT_BYTES - 1)
 OTHER = Word.BEAT.value + b"x" * (BEAT_BYTES - 1)
 PATIENCE = 10.0
@@ -29,38 +36,38 @@ BRIEF = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)], brief=
 
 
 class Pair:
-    """A sender of heartbeats and their hearer, which can be reached at `places`."""
+    """A sender of heartbeats and their receiver, which can be reached at `endpoints`."""
 
     def __init__(self, stack: ExitStack) -> None:
-        self.sender, self.hearer = BeatDatagrams(), BeatDatagrams()
+        self.sender, self.receiver = BeatDatagrams(), BeatDatagrams()
         stack.callback(self.sender.close)
-        stack.callback(self.hearer.close)
+        stack.callback(self.receiver.close)
         self.port = free_port()
-        self.places = [Endpoint(HOST, self.port)]
+        self.endpoints = [Endpoint(HOST, self.port)]
         self.now = 100.0
         self.understands_brief_ones = True
 
     def beat(self, mesh: str = "home", beat: bytes = BEAT) -> bool:
-        """Send a heartbeat. Returns whether it went by datagram only. Otherwise the hearer gets it over the
+        """Send a heartbeat. Returns whether it went by datagram only. Otherwise the receiver gets it over the
         connection."""
         self.now += BEAT_EVERY
-        if self.sender.say(HEARER, mesh, beat, lambda: self.places, self.now):
+        if self.sender.send(RECEIVER, mesh, beat, lambda: self.endpoints, self.now):
             return True
-        for offer in self.hearer.welcome(SENDER, (HOST, self.port), self.now):
+        for offer in self.receiver.offer(SENDER, (HOST, self.port), self.now):
             word, items = unpack(offer)
             if self.understands_brief_ones or word is not Word.BEAT_BRIEF:
-                self.sender.take(HEARER, word, items)
+                self.sender.negotiate(RECEIVER, word, items)
         return False
 
     def heard(self) -> list[tuple[bytes, bytes]]:
-        """Wait for datagrams, and return the heartbeats in them. Answers of the hearer are passed to the sender."""
-        assert select([self.hearer.descriptor], [], [], PATIENCE)[0], "a datagram arrives"
+        """Wait for datagrams, and return the heartbeats in them. Answers of the receiver are passed to the sender."""
+        assert select([self.receiver.descriptor], [], [], PATIENCE)[0], "a datagram arrives"
         found = []
-        for curve, beats, answer in self.hearer.receive():
+        for curve, beats, answer in self.receiver.receive():
             assert curve == SENDER
             found += beats
             if answer is not None:
-                self.sender.take(HEARER, *unpack(answer))
+                self.sender.negotiate(RECEIVER, *unpack(answer))
         return found
 
     def agree(self) -> None:
@@ -82,10 +89,10 @@ def test_beats_go_by_datagram_once_one_has_arrived(pair: Pair) -> None:
         assert pair.heard() == [(name_of("home"), BEAT)]
 
 
-def sizes(pair: Pair, beat: bytes, times: int) -> list[int]:
+def sizes(pair: Pair, beat: bytes, repeats: int) -> list[int]:
     """The sizes of datagrams with this heartbeat that arrive one after another."""
     found = []
-    for _ in range(times):
+    for _ in range(repeats):
         before = pair.sender.counts["bytes-out"]
         assert pair.beat(beat=beat)
         assert pair.heard() == [(name_of("home"), beat)]
@@ -96,67 +103,67 @@ def sizes(pair: Pair, beat: bytes, times: int) -> list[int]:
 def test_a_beat_that_stays_the_same_is_left_out(pair: Pair) -> None:
     pair.agree()
     for beat in (BEAT, OTHER):
-        assert sizes(pair, beat, REPEATED + 2) == REPEATED * [FULL] + 2 * [BRIEF]
+        assert sizes(pair, beat, FULL_REPEATS + 2) == FULL_REPEATS * [FULL] + 2 * [BRIEF]
 
 
-def test_who_asks_for_a_sign_of_life_gets_full_beats(pair: Pair) -> None:
-    """A hearer that has lost the full heartbeats cannot use the brief ones that follow them."""
+def test_a_member_that_pings_gets_full_beats(pair: Pair) -> None:
+    """A receiver that has lost the full heartbeats cannot use the brief ones that follow them."""
     pair.agree()
-    assert sizes(pair, BEAT, REPEATED + 1)
-    for _ in range(REPEATED):
+    assert sizes(pair, BEAT, FULL_REPEATS + 1)
+    for _ in range(FULL_REPEATS):
         assert pair.beat(beat=OTHER)
-        assert select([pair.hearer.descriptor], [], [], PATIENCE)[0]
-        assert list(pair.hearer._waiting()), "it is lost"
+        assert select([pair.receiver.descriptor], [], [], PATIENCE)[0]
+        assert list(pair.receiver._read_socket()), "it is lost"
     assert pair.beat(beat=OTHER)
     assert pair.heard() == []
-    pair.sender.asked(HEARER, pair.now)
+    pair.sender.pinged(RECEIVER, pair.now)
     assert sizes(pair, OTHER, 2) == 2 * [FULL]
 
 
 def test_an_older_version_gets_full_beats(pair: Pair) -> None:
     pair.understands_brief_ones = False
     pair.agree()
-    assert sizes(pair, BEAT, 2 * REPEATED) == 2 * REPEATED * [FULL]
+    assert sizes(pair, BEAT, 2 * FULL_REPEATS) == 2 * FULL_REPEATS * [FULL]
 
 
 def test_the_endpoint_that_answers_is_used_whichever_it_is(pair: Pair) -> None:
-    pair.places = [Endpoint(HOST, free_port()), *pair.places]
+    pair.endpoints = [Endpoint(HOST, free_port()), *pair.endpoints]
     pair.agree()
     assert pair.beat()
     assert pair.heard()
 
 
 def test_where_no_datagram_arrives_all_beats_go_by_the_connection(pair: Pair) -> None:
-    pair.places = [Endpoint(HOST, free_port())]
+    pair.endpoints = [Endpoint(HOST, free_port())]
     sent = 0
-    for _ in range(round(2 * OFFER_LAST / BEAT_EVERY)):
+    for _ in range(round(2 * OFFER_MAX_WAIT / BEAT_EVERY)):
         before = pair.sender.counts["messages-out"]
         assert not pair.beat()
         sent += pair.sender.counts["messages-out"] - before
-    assert 0 < sent <= 10 * TRIALS, "it is tried less and less often"
+    assert 0 < sent <= 10 * MAX_TRIALS, "it is tried less and less often"
 
 
-def test_who_asks_again_and_again_gets_beats_by_the_connection(pair: Pair) -> None:
+def test_a_member_that_keeps_pinging_gets_beats_by_the_connection(pair: Pair) -> None:
     pair.agree()
     assert pair.beat()
-    for _ in range(ASKED):
+    for _ in range(PINGS_UNTIL_FALLBACK):
         pair.now += 1.5
-        pair.sender.asked(HEARER, pair.now)
+        pair.sender.pinged(RECEIVER, pair.now)
     assert not pair.beat()
 
 
-def test_a_question_now_and_then_changes_nothing(pair: Pair) -> None:
+def test_an_occasional_ping_changes_nothing(pair: Pair) -> None:
     pair.agree()
-    for _ in range(3 * ASKED):
+    for _ in range(3 * PINGS_UNTIL_FALLBACK):
         pair.now += 10.0
-        pair.sender.asked(HEARER, pair.now)
+        pair.sender.pinged(RECEIVER, pair.now)
         assert pair.beat()
 
 
 def test_a_sender_that_has_started_anew_is_soon_heard_by_datagram_again(pair: Pair) -> None:
     pair.agree()
-    pair.sender.forget(HEARER)
-    pair.now += OFFER_AGAIN
+    pair.sender.forget(RECEIVER)
+    pair.now += OFFER_FIRST_WAIT
     pair.agree()
     assert pair.beat()
 
@@ -179,38 +186,40 @@ def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
 beats = st.lists(
     st.tuples(st.binary(min_size=4, max_size=4), st.binary(min_size=BEAT_BYTES - 1, max_size=BEAT_BYTES - 1)),
     min_size=1,
-    max_size=MOST_MESHES,
+    max_size=MAX_BEATS,
 ).map(lambda items: [(name, Word.BEAT.value + beat) for name, beat in items])
 keys = st.binary(min_size=KEY, max_size=KEY)
 
 
 @given(beats, keys, st.integers(0, 2**32 - 1))
-def test_what_was_sealed_is_unsealed(said: Any, key: bytes, counter: int) -> None:
-    full = seal(bytes(NUMBER), key, counter, said)
-    assert unseal(full, key)[::2] == (counter, said)
+def test_what_was_sealed_is_unsealed(sealed: Any, key: bytes, counter: int) -> None:
+    full = seal(bytes(NUMBER), key, counter, sealed)
+    assert unseal(full, key)[::2] == (counter, sealed)
     known = unseal(full, key)[1]
-    assert unseal(seal(bytes(NUMBER), key, counter, said, brief=True), key, known)[::2] == (counter, said)
+    assert unseal(seal(bytes(NUMBER), key, counter, sealed, brief=True), key, known)[::2] == (counter, sealed)
 
 
 @given(beats, beats, keys)
-def test_a_brief_datagram_proves_nothing_to_who_knows_other_beats(said: Any, known: Any, key: bytes) -> None:
-    assume(said != known)
+def test_a_brief_datagram_proves_nothing_to_a_receiver_that_knows_other_beats(
+    sealed: Any, known: Any, key: bytes
+) -> None:
+    assume(sealed != known)
     body = unseal(seal(bytes(NUMBER), key, 1, known), key)[1]
     for each in (body, b""):
         with pytest.raises(RemoteError):
-            unseal(seal(bytes(NUMBER), key, 2, said, brief=True), key, each)
+            unseal(seal(bytes(NUMBER), key, 2, sealed, brief=True), key, each)
 
 
 @given(beats, keys, st.data())
-def test_nothing_in_a_datagram_can_be_changed(said: Any, key: bytes, data: st.DataObject) -> None:
-    datagram = bytearray(seal(bytes(NUMBER), key, 7, said))
+def test_nothing_in_a_datagram_can_be_changed(sealed: Any, key: bytes, data: st.DataObject) -> None:
+    datagram = bytearray(seal(bytes(NUMBER), key, 7, sealed))
     datagram[data.draw(st.integers(0, len(datagram) - 1))] ^= data.draw(st.integers(1, 255))
     with pytest.raises(RemoteError):
         unseal(bytes(datagram), key)
 
 
 @given(st.binary(max_size=2000), keys)
-def test_whatever_comes_is_refused(datagram: bytes, key: bytes) -> None:
+def test_random_bytes_are_refused(datagram: bytes, key: bytes) -> None:
     with pytest.raises(RemoteError):
         unseal(datagram, key)
 
@@ -218,9 +227,9 @@ def test_whatever_comes_is_refused(datagram: bytes, key: bytes) -> None:
 def test_a_datagram_counts_once(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     pair.agree()
     pair.beat()
-    repeated: Callable[[], Iterator[bytes]] = pair.hearer._waiting
-    assert select([pair.hearer.descriptor], [], [], PATIENCE)[0]
+    repeated: Callable[[], Iterator[bytes]] = pair.receiver._read_socket
+    assert select([pair.receiver.descriptor], [], [], PATIENCE)[0]
     datagram = next(repeated())
-    monkeypatch.setattr(pair.hearer, "_waiting", lambda: iter([datagram, datagram]))
-    assert len(pair.hearer.receive()) == 1
-    assert pair.hearer.receive() == []
+    monkeypatch.setattr(pair.receiver, "_read_socket", lambda: iter([datagram, datagram]))
+    assert len(pair.receiver.receive()) == 1
+    assert pair.receiver.receive() == []

@@ -19,12 +19,12 @@ def test_a_message_outlives_its_connection() -> None:
         inbox = RouterInbox(here)
         wait_for("the connection is there", lambda: there.poll(10, zmq.POLLOUT) != 0, 5)
         there.send_multipart([b"one", b"two", b"three"])
-        wait_for("the message is there", inbox.waits, 5)
+        wait_for("the message is there", inbox.has_message, 5)
         there.close()
         # Whatever is done with the socket, libzmq looks for connections that have ended.
         assert here.poll(200) == 0
         message = inbox.take()
         assert message is not None
         assert message[1] == [b"one", b"two", b"three"]
-        assert not inbox.waits()
+        assert not inbox.has_message()
         here.close()

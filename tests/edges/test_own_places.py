@@ -10,12 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.own_places import Surroundings, own_places
+from smeg.edges.gossip.own_places import LocalNetwork, proven_endpoints
 from smeg.edges.system.links import Links
 from tests.builders import QUICK
 
 OWN, NEIGHBOUR, IN_MESH = "192.168.1.2", "192.168.1.3", "fd62:9d3f:20f1:4d0::1"
-AROUND = Surroundings(
+AROUND = LocalNetwork(
     Links(frozenset({OWN}), (ip_network("192.168.1.0/24"),)),
     lambda place: ":" not in place.host,
     lambda host: host == IN_MESH,
@@ -43,7 +43,7 @@ PLACES = st.lists(st.builds(Endpoint, st.sampled_from(HOSTS), st.integers(1, 655
 def test_no_address_is_dialled_but_on_the_link_from_which_the_member_comes(
     source: str, published: list[Endpoint]
 ) -> None:
-    found = own_places(source, published, AROUND).places
+    found = proven_endpoints(source, published, AROUND).endpoints
     assert {place.port for place in found} <= {place.port for place in published}
     link = {FAR_IPV6, TEMPORARY}
     assert all(place.host in (link if source in link else {source.removeprefix("::ffff:")}) for place in found)
@@ -76,14 +76,14 @@ def test_no_address_is_dialled_but_on_the_link_from_which_the_member_comes(
 def test_when_silence_there_means_that_it_cannot_be_dialled(
     source: str, published: list[str], dialled: bool, conclusive: bool, outside: bool
 ) -> None:
-    found = own_places(source, [Endpoint(host, 51800) for host in published], AROUND)
-    assert (bool(found.places), found.conclusive, found.outside) == (dialled, conclusive, outside)
+    found = proven_endpoints(source, [Endpoint(host, 51800) for host in published], AROUND)
+    assert (bool(found.endpoints), found.conclusive, found.outside) == (dialled, conclusive, outside)
 
 
 def test_a_host_behind_a_nat_is_dialled_at_the_ports_that_it_publishes() -> None:
-    found = own_places(FAR, [Endpoint("10.0.0.5", 51800), Endpoint("10.9.0.5", 51800)], AROUND)
-    assert (found.places, found.unpublished) == ((Endpoint(FAR, 51800),), FAR)
-    assert own_places(FAR, [Endpoint(FAR, 51800)], AROUND).unpublished == ""
+    found = proven_endpoints(FAR, [Endpoint("10.0.0.5", 51800), Endpoint("10.9.0.5", 51800)], AROUND)
+    assert (found.endpoints, found.unpublished) == ((Endpoint(FAR, 51800),), FAR)
+    assert proven_endpoints(FAR, [Endpoint(FAR, 51800)], AROUND).unpublished == ""
     # The member's router is a neighbour of this host.
-    beside = own_places(NEIGHBOUR, [Endpoint("10.0.0.5", 51800)], AROUND)
-    assert (beside.places, beside.unpublished, beside.outside) == ((Endpoint(NEIGHBOUR, 51800),), NEIGHBOUR, True)
+    beside = proven_endpoints(NEIGHBOUR, [Endpoint("10.0.0.5", 51800)], AROUND)
+    assert (beside.endpoints, beside.unpublished, beside.outside) == ((Endpoint(NEIGHBOUR, 51800),), NEIGHBOUR, True)

@@ -7,12 +7,15 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip.events import Connected, Lost, Reason
+from smeg.edges.gossip.events import Connected, Reason
 from smeg.edges.gossip.routers import Limits
-from tests.edges.transports import MESH, Outside, until
+from tests.edges.transports import MESH, QUICK, Outside, until
+
+NO_GUESTS = replace(QUICK, max_inbound_for_guests=-1)
 
 
 def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
@@ -70,22 +73,20 @@ def test_an_answer_comes_by_whichever_connection_there_is(outside: Outside) -> N
 
 
 def test_a_guest_who_is_put_off_gets_in_later_and_what_it_queued_arrives(outside: Outside) -> None:
-    server = outside.node()
-    server.transport.close_to_guests()
-    dealer = outside.dealer(server)
+    server, curve = outside.node(NO_GUESTS), new_secret(os.urandom)
+    dealer = outside.dealer(server, curve)
     dealer.send_multipart([MESH.encode(), b"J", b"patient"])
     assert until(lambda: server.count("handshakes-later"), server)
 
-    server.transport.open_to_guests()
+    server.transport.admit(frozenset({x25519_public(curve)}))
     assert until(lambda: server.messages, server)
     assert server.messages[0].payload == b"patient"
 
 
 def test_a_joiner_who_was_put_off_connects_by_itself_once_it_is_admitted(outside: Outside) -> None:
-    server, joiner = outside.node(), outside.node()
-    server.transport.close_to_guests()
+    server, joiner = outside.node(NO_GUESTS), outside.node()
     joiner.dial(server)
-    assert until(lambda: Reason.PUT_OFF in joiner.reasons(), server, joiner)
+    assert until(lambda: Reason.HANDSHAKE_TIMEOUT in joiner.reasons(), server, joiner)
 
     server.transport.admit(frozenset({joiner.key}))
     assert until(lambda: joiner.told(Connected), server, joiner)
@@ -105,6 +106,15 @@ def test_a_client_without_a_key_and_one_with_the_wrong_server_key_are_refused(ou
     assert not mistaken.told(Connected)
 
 
+def test_a_former_member_is_a_guest_on_the_connection_that_it_has(outside: Outside) -> None:
+    server, member = outside.pair()
+    server.transport.admit(frozenset())
+    assert member.transport.send(server.key, MESH, b"M", b"after its eviction")
+
+    assert until(lambda: server.count("dropped-guest-channel"), server, member)
+    assert not server.messages
+
+
 def test_a_key_that_is_no_point_of_the_curve_is_reported_and_harms_nothing(outside: Outside) -> None:
     server, client = outside.pair()
     client.transport.dial(bytes(32), (server.at("::1"),), time.monotonic())
@@ -112,30 +122,6 @@ def test_a_key_that_is_no_point_of_the_curve_is_reported_and_harms_nothing(outsi
     assert until(lambda: client.reasons(), server, client)
     assert client.transport.send(server.key, MESH, b"M", b"still here")
     assert until(lambda: server.messages, server, client)
-
-
-def test_the_evicted_are_not_heard_though_connected_and_then_cut_off(outside: Outside) -> None:
-    server, member = outside.pair()
-    assert member.transport.send(server.key, MESH, b"M", b"before")
-    assert until(lambda: server.messages, server, member)
-
-    server.transport.deny(frozenset({member.key}))
-    assert member.transport.send(server.key, MESH, b"M", b"after")
-    assert until(lambda: server.count("dropped-evicted"), server, member)
-    assert not server.transport.send(member.key, MESH, b"M", b"x")
-    assert until(lambda: member.told(Lost) and Reason.DENIED in member.reasons(), server, member)
-    assert [message.payload for message in server.messages] == [b"before"]
-    assert server.count("handshakes-deny")
-
-
-def test_an_evicted_key_is_not_dialled_and_its_connection_ends(outside: Outside) -> None:
-    server, member = outside.pair()
-    member.transport.deny(frozenset({server.key}))
-    member.dial(server)
-
-    assert until(lambda: server.count("connections-in") == 0, server, member)
-    assert member.reasons() == {Reason.EVICTED}
-    assert member.count("dialled") == 0
 
 
 def test_two_who_claim_one_routing_id_are_both_not_heard_nor_reached(outside: Outside) -> None:

@@ -15,7 +15,18 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret, x25519_public
-from smeg.edges.gossip.events import Accepted, Connected, Event, Idle, Lost, Parted, Reason, Refused, Seen, Unanswered
+from smeg.edges.gossip.events import (
+    AddressReported,
+    ClosedIdle,
+    Connected,
+    ConnectFailed,
+    ConnectRefused,
+    Disconnected,
+    Event,
+    InboundClosed,
+    Reason,
+    TcpConnected,
+)
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.targets import RETRIED_WITHIN
 from smeg.errors import LocalError
@@ -28,9 +39,9 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
     client.transport.dial(server.key, (refusing, silent, server.at()), time.monotonic())
 
     assert until(lambda: client.told(Connected), server, client)
-    assert [event for event in client.events if not isinstance(event, (Accepted, Seen))] == [
-        Refused(server.key, refusing),
-        Unanswered(server.key, silent, Reason.PUT_OFF),
+    assert [event for event in client.events if not isinstance(event, (TcpConnected, AddressReported))] == [
+        ConnectRefused(server.key, refusing),
+        ConnectFailed(server.key, silent, Reason.HANDSHAKE_TIMEOUT),
         Connected(server.key, server.at()),
     ]
 
@@ -39,15 +50,15 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
 def test_who_dials_is_told_from_which_address_it_came(outside: Outside, host: str) -> None:
     server, client = outside.node(), outside.node()
     client.dial(server, host)
-    assert until(lambda: client.told(Seen), server, client)
-    assert client.told(Seen) == [Seen(server.key, ip_address(host).packed)]
-    assert server.told(Seen) == []
+    assert until(lambda: client.told(AddressReported), server, client)
+    assert client.told(AddressReported) == [AddressReported(server.key, ip_address(host).packed)]
+    assert server.told(AddressReported) == []
 
 
 def test_a_restarted_daemon_is_seen_as_lost_then_refusing_then_connected(outside: Outside) -> None:
     server, client = outside.pair()
     server.transport.close()
-    assert until(lambda: client.told(Lost) and client.told(Refused), client)
+    assert until(lambda: client.told(Disconnected) and client.told(ConnectRefused), client)
     assert not client.transport.send(server.key, MESH, b"M", b"x")
 
     again = outside.node(port=server.transport.port, curve=server.curve)
@@ -55,7 +66,7 @@ def test_a_restarted_daemon_is_seen_as_lost_then_refusing_then_connected(outside
 
 
 def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) -> None:
-    client = outside.node(Limits(retry_first=0.1, retry_most=2.0, connect=500.0, answer=500.0))
+    client = outside.node(Limits(retry_first=0.1, retry_max=2.0, connect=500.0, answer=500.0))
     gone = Endpoint(HOST, free_port())
     now, waits = 1000.0, []
     client.transport.dial(bytes(32), (gone,), now)
@@ -67,7 +78,7 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
             zmq.zmq_poll([(client.transport.descriptor(), zmq.POLLIN)], 10)
             now += RETRIED_WITHIN
             seen = [*client.transport.receive(now).events, *client.transport.tick(now)]
-        assert seen == [Refused(bytes(32), gone)]
+        assert seen == [ConnectRefused(bytes(32), gone)]
         again = client.transport.next_deadline()
         assert again is not None
         waits.append(again - now)
@@ -146,21 +157,21 @@ def test_what_is_no_address_to_connect_to_is_refused(outside: Outside, host: str
     client.step()
 
     assert client.events == [
-        Unanswered(bytes(32), Endpoint(host, 1000), Reason.BAD_ENDPOINT),
-        Unanswered(bytes(32), Endpoint(HOST, 0), Reason.BAD_ENDPOINT),
+        ConnectFailed(bytes(32), Endpoint(host, 1000), Reason.BAD_ENDPOINT),
+        ConnectFailed(bytes(32), Endpoint(HOST, 0), Reason.BAD_ENDPOINT),
     ]
 
 
 def test_no_more_keys_are_dialled_than_the_limit(outside: Outside) -> None:
-    client = outside.node(Limits(dialled=1))
+    client = outside.node(Limits(max_outbound=1))
     one, two = Endpoint(HOST, outside.silent_port()), Endpoint(HOST, outside.silent_port())
     client.transport.dial(bytes(32), (one,), time.monotonic())
     client.transport.dial(bytes(31) + b"\1", (two,), time.monotonic())
     client.step()
 
     # The first connection may have been accepted by now.
-    refused = [event for event in client.events if isinstance(event, Unanswered)]
-    assert refused == [Unanswered(bytes(31) + b"\1", two, Reason.TOO_MANY)]
+    refused = [event for event in client.events if isinstance(event, ConnectFailed)]
+    assert refused == [ConnectFailed(bytes(31) + b"\1", two, Reason.TOO_MANY)]
     with pytest.raises(LocalError, match="32 bytes"):
         client.transport.dial(b"short", (one,), time.monotonic())
 
@@ -178,34 +189,34 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
     assert until(use, server, client)
     # On a busy machine, this process may be unable to use the connection for that long.
     rested = max(later - sooner for sooner, later in pairwise(used))
-    assert not client.told(Idle) or rested > limits.idle / 2
-    assert until(lambda: client.told(Idle), server, client)
+    assert not client.told(ClosedIdle) or rested > limits.idle / 2
+    assert until(lambda: client.told(ClosedIdle), server, client)
     assert until(lambda: server.count("connections-in") == 0, server, client)
     assert not client.transport.reaches(server.key)
 
 
 def test_who_cannot_be_reached_and_is_not_asked_for_is_dialled_no_more(outside: Outside) -> None:
-    client = outside.node(Limits(idle=0.5, retry_first=0.02, retry_most=0.1))
+    client = outside.node(Limits(idle=0.5, retry_first=0.02, retry_max=0.1))
     client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
 
-    assert until(lambda: len(client.told(Refused)) >= 2, client)
+    assert until(lambda: len(client.told(ConnectRefused)) >= 2, client)
     assert until(lambda: client.count("dialled") == 0, client)
     assert client.transport.next_deadline() is None
 
 
 def test_dialling_again_out_of_turn_waits_for_nothing_and_changes_no_turn(outside: Outside) -> None:
-    client = outside.node(Limits(retry_first=50.0, retry_most=50.0))
+    client = outside.node(Limits(retry_first=50.0, retry_max=50.0))
     first, second = Endpoint(HOST, free_port()), Endpoint(HOST, free_port())
     client.transport.dial(bytes(32), (first, second), time.monotonic())
-    assert until(lambda: client.events == [Refused(bytes(32), first)], client)
+    assert until(lambda: client.events == [ConnectRefused(bytes(32), first)], client)
 
     again = client.transport.next_deadline()
     assert client.transport.redial(bytes(32), (first, second), first, time.monotonic()) == (first, second)
-    assert until(lambda: client.events == [Refused(bytes(32), first)] * 2, client)
+    assert until(lambda: client.events == [ConnectRefused(bytes(32), first)] * 2, client)
     assert again is not None
     assert until(lambda: (client.transport.next_deadline() or 0.0) >= again, client)
     client.transport.redial(bytes(32), (first, second), None, time.monotonic())
-    assert until(lambda: client.events[2:] == [Refused(bytes(32), second)], client)
+    assert until(lambda: client.events[2:] == [ConnectRefused(bytes(32), second)], client)
 
 
 def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_connected_with(
@@ -216,7 +227,7 @@ def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_
     client.transport.dial(bytes(32), (hole, silent), time.monotonic())
 
     assert until(lambda: client.events, client)
-    assert client.events == [Unanswered(bytes(32), hole, Reason.UNREACHABLE)]
+    assert client.events == [ConnectFailed(bytes(32), hole, Reason.UNREACHABLE)]
     assert until(lambda: (client.transport.next_deadline() or 0.0) > time.monotonic() + 20.0, client)
 
 
@@ -225,18 +236,17 @@ def test_the_end_of_the_last_connection_that_a_member_made_is_told_and_ends_its_
     assert until(lambda: server.transport.reaches(client.key), server, client)
     client.transport.close()
 
-    assert until(lambda: server.told(Parted), server)
-    assert server.told(Parted) == [Parted(client.key)]
+    assert until(lambda: server.told(InboundClosed), server)
+    assert server.told(InboundClosed) == [InboundClosed(client.key)]
     assert not server.transport.reaches(client.key)
 
 
 def test_a_connection_that_we_cut_has_not_ended_by_itself(outside: Outside) -> None:
-    server, member = outside.pair()
-    server.transport.deny(frozenset({member.key}))
-    assert member.transport.send(server.key, MESH, b"M", b"x")
+    server, guest = outside.node(Limits(guest_seconds=0.3)), outside.node(Limits(retry_first=50.0, retry_max=50.0))
+    guest.dial(server)
 
-    assert until(lambda: member.told(Lost) and server.count("connections-in") == 0, server, member)
-    assert not server.told(Parted)
+    assert until(lambda: guest.told(Disconnected) and server.count("connections-in") == 0, server, guest)
+    assert not server.told(InboundClosed)
 
 
 @pytest.mark.parametrize("host", [HOST, "::1"])
@@ -245,23 +255,23 @@ def test_connections_from_an_address_that_this_host_has_lost_are_made_anew_at_on
     server.transport.admit(frozenset({client.key}))
     client.dial(server, host)
     assert until(lambda: server.transport.reaches(client.key) and client.told(Connected), server, client)
-    client.transport.lose({"192.0.2.1"}, time.monotonic())
+    client.transport.addresses_lost({"192.0.2.1"}, time.monotonic())
     assert client.transport.reaches(server.key), "that was another one"
-    client.transport.lose({host}, time.monotonic())
+    client.transport.addresses_lost({host}, time.monotonic())
     assert not client.transport.reaches(server.key)
 
     assert until(lambda: len(client.told(Connected)) == 2, server, client)
-    assert len(client.told(Lost)) == 1
+    assert len(client.told(Disconnected)) == 1
 
 
 def test_who_made_a_connection_to_an_address_that_this_host_has_lost_is_reached_by_it_no_more(outside: Outside) -> None:
     server, client = outside.pair()
     assert until(lambda: server.transport.reaches(client.key), server, client)
-    server.transport.lose({HOST}, time.monotonic())
+    server.transport.addresses_lost({HOST}, time.monotonic())
     assert not server.transport.reaches(client.key)
 
-    assert until(lambda: server.told(Parted) and len(client.told(Connected)) == 2, server, client)
-    assert server.told(Parted) == [Parted(client.key)]
+    assert until(lambda: server.told(InboundClosed) and len(client.told(Connected)) == 2, server, client)
+    assert server.told(InboundClosed) == [InboundClosed(client.key)]
 
 
 def test_who_has_moved_is_followed_to_where_it_is_now(outside: Outside) -> None:
@@ -270,9 +280,9 @@ def test_who_has_moved_is_followed_to_where_it_is_now(outside: Outside) -> None:
     client = outside.node()
     client.dial(before)
     assert until(lambda: client.told(Connected), before, client)
-    client.transport.follow(before.key, (before.at(), after.at()), time.monotonic())
+    client.transport.moved(before.key, (before.at(), after.at()), time.monotonic())
     assert client.transport.reaches(before.key), "it is still there too"
-    client.transport.follow(before.key, (after.at(),), time.monotonic())
+    client.transport.moved(before.key, (after.at(),), time.monotonic())
     assert not client.transport.reaches(before.key)
 
     assert until(lambda: len(client.told(Connected)) == 2, before, after, client)

@@ -15,7 +15,7 @@ import pytest
 import zmq
 
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.events import Connected, Crowded, Deaf
+from smeg.edges.gossip.events import AcceptPaused, Connected, SilentFlood
 from smeg.edges.gossip.frames import MAX_PAYLOAD
 from smeg.edges.gossip.routers import Limits
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
@@ -73,7 +73,7 @@ sys.stdin.read()
 
 
 def test_a_message_without_end_is_cut_before_it_fills_the_memory(outside: Outside) -> None:
-    server = outside.node(Limits(receive_queue=8, hoard=2**20))
+    server = outside.node(Limits(receive_queue=8, max_undelivered=2**20))
     before = resident()
     command = [sys.executable, "-c", MESSAGE_WITHOUT_END, str(server.transport.port), server.key.hex()]
     with subprocess.Popen(command, stdin=subprocess.PIPE) as endless:
@@ -126,7 +126,7 @@ def test_strangers_who_hold_connections_crowd_each_other_out_and_no_member(outsi
 
 
 def test_silent_connections_of_one_address_keep_neither_guests_nor_members_out(outside: Outside) -> None:
-    server = outside.node(Limits(links=60, guest_links=8, silent_from_one=30, silent=60.0))
+    server = outside.node(Limits(max_inbound=60, max_inbound_for_guests=8, max_silent_per_address=30, silent=60.0))
     elsewhere = outside.tcp(server, source="127.0.0.2")
     for _ in range(200):
         outside.tcp(server)
@@ -138,16 +138,16 @@ def test_silent_connections_of_one_address_keep_neither_guests_nor_members_out(o
     assert until(lambda: len(server.messages) == 2, server)
     elsewhere.settimeout(0.01)
     assert not drained(elsewhere)
-    (crowded,) = server.told(Crowded)
+    (crowded,) = server.told(SilentFlood)
     assert "127.0.0.1 " in crowded.problem.message
 
 
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
 def test_the_files_that_a_process_may_open_suffice_for_all_connections(files: int) -> None:
     limits = Limits().within(files)
-    assert 0 < limits.guest_links <= limits.links <= Limits().links
-    assert 0 < limits.dialled <= Limits().dialled
-    assert limits.links + 2 * limits.dialled <= max(files, 256) * 3 // 4
+    assert 0 < limits.max_inbound_for_guests <= limits.max_inbound <= Limits().max_inbound
+    assert 0 < limits.max_outbound <= Limits().max_outbound
+    assert limits.max_inbound + 2 * limits.max_outbound <= max(files, 256) * 3 // 4
 
 
 def test_a_peer_that_stops_reading_costs_bounded_memory_and_harms_no_other(outside: Outside) -> None:
@@ -170,7 +170,7 @@ def test_a_peer_that_stops_reading_costs_bounded_memory_and_harms_no_other(outsi
 
 
 def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outside) -> None:
-    server, client = outside.node(Limits(deaf=1.0)), outside.node()
+    server, client = outside.node(Limits(accept_pause=1.0)), outside.node()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     callers = [socket.socket() for _ in range(8)]
     spare = max(int(name) for name in os.listdir("/proc/self/fd")) + 1
@@ -180,7 +180,7 @@ def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outsi
         for caller in callers:
             caller.setblocking(False)
             caller.connect_ex(server_address(server))
-        assert until(lambda: server.told(Deaf), server)
+        assert until(lambda: server.told(AcceptPaused), server)
         assert any(rests(server) for _ in range(50)), "it spins"
         for filler in fillers:
             os.close(filler)
@@ -251,11 +251,11 @@ def test_whose_membership_ended_has_a_guests_time_on_its_connection() -> None:
         connections = Connections(Limits(guest_seconds=10.0))
         connections.opened(one.fileno(), 0.0)
         connections.delivered(one.fileno(), 1)
-        connections.proved(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
+        connections.authenticated(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
         for now in range(100):
-            connections.only_members(frozenset({b"evicted"}))
+            connections.set_members(frozenset({b"evicted"}))
             connections.sweep(float(now))
-        connections.only_members(frozenset())
+        connections.set_members(frozenset())
         connections.sweep(105.0)
         assert connections.cuts == 0
         connections.sweep(115.0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.gossip.unheard import Unheard
+from smeg.edges.gossip.unheard import SilentConnections
 from tests.builders import QUICK
 
 SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])
@@ -14,19 +14,19 @@ SOURCES = st.sampled_from(["192.0.2.1", "198.51.100.7", "2001:db8::/64"])
 @QUICK
 @given(st.lists(SOURCES, max_size=60), st.integers(1, 5), st.integers(2, 9))
 def test_the_oldest_of_the_address_with_most_goes(sources: list[str], of_one: int, of_all: int) -> None:
-    unheard, open_now = Unheard(of_one), list[tuple[int, str]]()
+    silent, open_now = SilentConnections(of_one), list[tuple[int, str]]()
     for descriptor, source in enumerate(sources):
-        unheard.add(descriptor, source)
+        silent.add(descriptor, source)
         open_now.append((descriptor, source))
-        ended = unheard.surplus(source)
-        if ended is None and len(unheard) > of_all:
-            ended, _ = unheard.oldest_of_most()
+        ended = silent.surplus(source)
+        if ended is None and len(silent) > of_all:
+            ended, _ = silent.oldest_of_busiest()
         if ended is not None:
-            unheard.discard(ended)
+            silent.discard(ended)
             loser = dict(open_now)[ended]
             counts = [source for _, source in open_now]
             assert counts.count(loser) > of_one or counts.count(loser) == max(map(counts.count, counts))
             assert ended == min(descriptor for descriptor, source in open_now if source == loser)
             open_now.remove((ended, loser))
-        assert len(unheard) == len(open_now) <= of_all
+        assert len(silent) == len(open_now) <= of_all
         assert all([each for _, each in open_now].count(source) <= of_one for source in sources)

@@ -17,7 +17,7 @@ from smeg.allowance import Allowance, Allowances
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip import frames
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, make_server
-from smeg.edges.gossip.zap import VERSION, Decide, Door, Verdict, ZapHandler, answer
+from smeg.edges.gossip.zap import VERSION, AccessPolicy, Decide, ZapHandler, ZapStatus, answer
 from smeg.errors import RemoteError
 
 KEY = bytes(range(32))
@@ -27,13 +27,13 @@ def request(key: bytes = KEY, domain: bytes = ZAP_DOMAIN, mechanism: bytes = b"C
     return [VERSION, b"7", domain, b"::1", b"", mechanism, key]
 
 
-def allow(_curve: bytes, _now: float) -> Verdict:
-    return Verdict.ALLOW
+def allow(_curve: bytes, _now: float) -> ZapStatus:
+    return ZapStatus.ALLOW
 
 
 def test_an_allowed_key_becomes_the_user_id() -> None:
     assert answer(request(), ZAP_DOMAIN, allow, 0.0) == (
-        Verdict.ALLOW,
+        ZapStatus.ALLOW,
         [VERSION, b"7", b"200", b"ALLOW", KEY.hex().encode(), b""],
     )
 
@@ -53,7 +53,7 @@ def test_an_allowed_key_becomes_the_user_id() -> None:
 def test_a_request_that_is_not_quite_right_is_denied_with_an_answer(bad: list[bytes]) -> None:
     verdict, reply = answer(bad, ZAP_DOMAIN, allow, 0.0)
 
-    assert verdict is Verdict.DENY
+    assert verdict is ZapStatus.DENY
     assert reply[1:3] == [b"7", b"400"]
     assert reply[4] == b""
 
@@ -62,50 +62,45 @@ def test_a_request_that_is_not_quite_right_is_denied_with_an_answer(bad: list[by
 def test_no_garbage_is_let_in_or_raises(garbage: list[bytes]) -> None:
     verdict, reply = answer(garbage, ZAP_DOMAIN, allow, 0.0)
 
-    assert verdict is Verdict.DENY
+    assert verdict is ZapStatus.DENY
     assert len(reply) in (0, 6)
 
 
 def test_a_policy_that_raises_denies() -> None:
-    def broken(_curve: bytes, _now: float) -> Verdict:
+    def broken(_curve: bytes, _now: float) -> ZapStatus:
         raise RuntimeError("a bug")
 
     verdict, reply = answer(request(), ZAP_DOMAIN, broken, 0.0)
 
-    assert verdict is Verdict.BROKEN
+    assert verdict is ZapStatus.BROKEN
     assert reply[2:5] == [b"500", b"BROKEN", b""]
 
 
-def door(rate: float = 1.0, burst: float = 2.0, room: int = 100, guest_room: int = 50) -> Door:
-    return Door(Allowance(rate, burst), room, guest_room)
+def make_policy(rate: float = 1.0, burst: float = 2.0, room: int = 100, guest_room: int = 50) -> AccessPolicy:
+    return AccessPolicy(Allowance(rate, burst), room, guest_room)
 
 
-def test_the_door_lets_members_in_and_never_the_evicted() -> None:
-    policy = door(burst=0.0)
+def test_members_are_let_in_without_a_rate_limit() -> None:
+    policy = make_policy(burst=0.0)
     policy.members = frozenset({KEY})
-    assert policy.decide(KEY, 0.0) is Verdict.ALLOW
-
-    policy.evicted = frozenset({KEY})
-    assert policy.decide(KEY, 0.0) is Verdict.DENY
+    assert policy.decide(KEY, 0.0) is ZapStatus.ALLOW
 
 
 def test_guests_come_in_at_a_rate_and_are_otherwise_put_off() -> None:
-    policy = door(rate=1.0, burst=2.0)
+    policy = make_policy(rate=1.0, burst=2.0)
 
-    assert [policy.decide(KEY, 0.0) for _ in range(3)] == [Verdict.ALLOW, Verdict.ALLOW, Verdict.LATER]
-    assert policy.decide(KEY, 1.0) is Verdict.ALLOW
-    policy.guests_welcome = False
-    assert policy.decide(KEY, 100.0) is Verdict.LATER
+    assert [policy.decide(KEY, 0.0) for _ in range(3)] == [ZapStatus.ALLOW, ZapStatus.ALLOW, ZapStatus.LATER]
+    assert policy.decide(KEY, 1.0) is ZapStatus.ALLOW
 
 
-def test_a_crowd_keeps_guests_out_before_members() -> None:
-    policy = door()
+def test_too_many_connections_keep_guests_out_before_members() -> None:
+    policy = make_policy()
     policy.members = frozenset({KEY})
-    policy.crowd = 60
-    assert policy.decide(KEY, 0.0) is Verdict.ALLOW
-    assert policy.decide(bytes(32), 0.0) is Verdict.LATER
-    policy.crowd = 101
-    assert policy.decide(KEY, 0.0) is Verdict.LATER
+    policy.active_connections = 60
+    assert policy.decide(KEY, 0.0) is ZapStatus.ALLOW
+    assert policy.decide(bytes(32), 0.0) is ZapStatus.LATER
+    policy.active_connections = 101
+    assert policy.decide(KEY, 0.0) is ZapStatus.LATER
 
 
 @given(st.floats(0.1, 100), st.floats(1, 50), st.lists(st.floats(0, 10), max_size=60))
@@ -258,16 +253,16 @@ def test_a_policy_that_raises_denies_one_handshake_and_the_next_works(
 ) -> None:
     unlucky = new_secret(os.urandom)
 
-    def moody(curve: bytes, _now: float) -> Verdict:
+    def moody(curve: bytes, _now: float) -> ZapStatus:
         if curve == x25519_public(unlucky):
             raise RuntimeError("a bug")
-        return Verdict.ALLOW
+        return ZapStatus.ALLOW
 
     server = serve(moody)
     assert server.ended(server.client(unlucky)) == zmq.EVENT_HANDSHAKE_FAILED_AUTH
     assert server.ended(server.client(new_secret(os.urandom))) == zmq.EVENT_HANDSHAKE_SUCCEEDED
     assert server.zap is not None
-    assert server.zap.counts == {Verdict.BROKEN: 1, Verdict.ALLOW: 1}
+    assert server.zap.counts == {ZapStatus.BROKEN: 1, ZapStatus.ALLOW: 1}
 
 
 def test_without_a_handler_nobody_gets_in(serve: Callable[[Decide | None], Server]) -> None:

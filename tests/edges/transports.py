@@ -15,12 +15,12 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, new_secret, x25519_public
-from smeg.edges.gossip.events import Connected, Event, Reason, Unanswered
+from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 
 MESH = "abcdefgh234567"
-QUICK = Limits(handshake=0.5, answer=1.0, retry_first=0.02, retry_most=0.2, retry_most_heard=0.2)
+QUICK = Limits(handshake=0.5, answer=1.0, retry_first=0.02, retry_max=0.2, retry_max_if_accepted=0.2)
 HOST = "127.0.0.1"
 
 
@@ -47,7 +47,7 @@ class Node:
         return [event for event in self.events if isinstance(event, kind)]
 
     def reasons(self) -> set[Reason]:
-        return {event.reason for event in self.events if isinstance(event, Unanswered)}
+        return {event.reason for event in self.events if isinstance(event, ConnectFailed)}
 
     def step(self) -> None:
         now = time.monotonic()

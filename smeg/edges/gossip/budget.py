@@ -11,8 +11,8 @@ class Budget:
     """Each member has its own budget, so that one that sends too much never costs another."""
 
     def __init__(self, limits: Limits) -> None:
-        self._gossip = Allowances(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.links)
-        self._tunnels = Allowances(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.links)
+        self._gossip = Allowances(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
+        self._tunnels = Allowances(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.max_inbound)
         self._each = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:

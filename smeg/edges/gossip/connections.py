@@ -4,9 +4,8 @@ libzmq limits the size of a frame and the number of messages in a queue, but not
 message of endless frames would fill its memory, and no reader would ever see it. The kernel knows how many bytes have
 arrived on each connection. If many more have arrived than were delivered, the connection is cut.
 
-Connections of guests that stay too long are cut, too, and so are those of evicted nodes. When there are too many
-connections, silent ones are cut first (`unheard`), so that strangers crowd out each other, but no member. This file
-reads no messages.
+Connections of guests that stay too long are cut, too. When there are too many connections, silent ones are cut first
+(`SilentConnections`), so that strangers crowd out each other, but no member. This file reads no messages.
 """
 
 from __future__ import annotations
@@ -18,16 +17,16 @@ from dataclasses import dataclass
 
 from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip, source
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.unheard import Unheard
+from smeg.edges.gossip.unheard import SilentConnections
 from smeg.model.round_trip import RoundTrip
 
 SWEEP = 0.25
 """seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL = 8 * SWEEP
 """seconds between two checks of all connections. A check is left out if this process has grown by less than `GROWTH`
-bytes, because then no connection hoards much."""
+bytes, because then no connection buffers much."""
 GROWTH = 2**20
-SURELY = 60.0
+SWEEP_ALL_AT_LEAST = 60.0
 """seconds after which all connections are checked in any case."""
 
 PAGE = resource.getpagesize()
@@ -42,8 +41,8 @@ class _Connection:
     delivered: int = 0
     curve: bytes = b""
     """The key that the connection has proved, known from its first message on."""
-    link: bytes = b""
-    """libzmq's routing id for the connection, also known from its first message on."""
+    routing_id: bytes = b""
+    """Also known from its first message on."""
     member: bool = False
 
 
@@ -52,8 +51,7 @@ class Ended:
     """A connection that had proved a key has ended, and this node did not cut it."""
 
     curve: bytes
-    link: bytes
-    """The routing id of the connection."""
+    routing_id: bytes
 
 
 class Connections:
@@ -67,23 +65,23 @@ class Connections:
 
     def __init__(self, limits: Limits) -> None:
         self._open: dict[int, _Connection] = {}
-        self._standing: dict[bytes, int] = {}
+        self._open_by_key: dict[bytes, int] = {}
         """The number of open connections of each key."""
-        self._strangers = 0
+        self._non_members = 0
         """The number of connections that do not belong to a member."""
-        self._unheard = Unheard(limits.silent_from_one)
-        self._most = limits.links
-        self._hoard = limits.hoard + limits.receive_queue * _LARGEST
+        self._silent = SilentConnections(limits.max_silent_per_address)
+        self._max_open = limits.max_inbound
+        self._max_undelivered = limits.max_undelivered + limits.receive_queue * _LARGEST
         self._limits = limits
         self._next_sweep = 0.0
-        self._next_of_all = 0.0
-        self._surely_at = 0.0
-        self._size = 0.0
+        self._next_full_sweep = 0.0
+        self._forced_sweep_at = 0.0
+        self._least_memory = 0.0
         """The least memory of this process, in bytes, since all connections were last checked."""
         self.cuts = 0
-        self.crowded_by = ""
+        self.flooded_by = ""
         """The address whose silent connection was last cut because there were too many."""
-        self.crowded_at = -math.inf
+        self.flooded_at = -math.inf
         """The time at which that happened."""
         self.ended: list[Ended] = []
         """The connections that have ended since the owner last emptied this list."""
@@ -95,26 +93,26 @@ class Connections:
         return descriptor in self._open
 
     @property
-    def heard(self) -> int:
+    def active(self) -> int:
         """The number of connections on which something has arrived."""
-        return len(self._open) - len(self._unheard)
+        return len(self._open) - len(self._silent)
 
-    def stands(self, curve: bytes) -> bool:
+    def is_connected(self, curve: bytes) -> bool:
         """Whether there is an open connection that has proved this key."""
-        return curve in self._standing
+        return curve in self._open_by_key
 
     def opened(self, descriptor: int, now: float) -> None:
         self.closed(descriptor)
         self._open[descriptor] = _Connection(now)
         origin = source(descriptor)
-        self._unheard.add(descriptor, origin)
-        self._strangers += 1
+        self._silent.add(descriptor, origin)
+        self._non_members += 1
         self._next_sweep = min(self._next_sweep, now + SWEEP)
-        surplus = self._unheard.surplus(origin)
-        if surplus is None and len(self._open) > self._most:
-            surplus, origin = self._unheard.oldest_of_most()
+        surplus = self._silent.surplus(origin)
+        if surplus is None and len(self._open) > self._max_open:
+            surplus, origin = self._silent.oldest_of_busiest()
         if surplus is not None:
-            self.crowded_by, self.crowded_at = origin, now
+            self.flooded_by, self.flooded_at = origin, now
             self.cut(surplus)
 
     def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
@@ -126,40 +124,40 @@ class Connections:
     def closed(self, descriptor: int) -> None:
         connection = self._forget(descriptor)
         if connection is not None and connection.curve:
-            self.ended.append(Ended(connection.curve, connection.link))
+            self.ended.append(Ended(connection.curve, connection.routing_id))
 
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
-        self._unheard.discard(descriptor)
+        self._silent.discard(descriptor)
         if connection is not None:
-            self._strangers -= not connection.member
+            self._non_members -= not connection.member
             self._count(connection.curve, -1)
         return connection
 
     def _count(self, curve: bytes, change: int) -> None:
         if curve:
-            standing = self._standing.get(curve, 0) + change
-            if standing > 0:
-                self._standing[curve] = standing
+            count = self._open_by_key.get(curve, 0) + change
+            if count > 0:
+                self._open_by_key[curve] = count
             else:
-                self._standing.pop(curve, None)
+                self._open_by_key.pop(curve, None)
 
     def delivered(self, descriptor: int, size: int) -> None:
         """`size` bytes of a message were read from this connection."""
         if connection := self._open.get(descriptor):
             connection.delivered += size
-            self._unheard.discard(descriptor)
+            self._silent.discard(descriptor)
 
-    def proved(self, descriptor: int, curve: bytes, link: bytes, members: Container[bytes]) -> bool:
+    def authenticated(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
         """A message on this connection proved this key, and came under this routing id. Returns whether it is the first
         one."""
         connection = self._open.get(descriptor)
         if connection is None:
             return False
-        if connection.curve != curve or connection.link != link:
+        if connection.curve != curve or connection.routing_id != routing_id:
             self._count(connection.curve, -1)
             self._count(curve, 1)
-            connection.curve, connection.link = curve, link
+            connection.curve, connection.routing_id = curve, routing_id
             self._set_member(connection, curve in members)
             return True
         if not connection.member and curve in members:
@@ -167,10 +165,10 @@ class Connections:
         return False
 
     def _set_member(self, connection: _Connection, member: bool) -> None:
-        self._strangers += connection.member - member
+        self._non_members += connection.member - member
         connection.member = member
 
-    def only_members(self, members: Container[bytes]) -> None:
+    def set_members(self, members: Container[bytes]) -> None:
         """Apply a new list of members. A former member is a guest from now on, and its connection may stay as long as a
         guest's."""
         for connection in self._open.values():
@@ -181,45 +179,45 @@ class Connections:
     def next_deadline(self) -> float | None:
         if not self._open:
             return None
-        return self._next_sweep if self._strangers else self._next_of_all
+        return self._next_sweep if self._non_members else self._next_full_sweep
 
     def sweep(self, now: float) -> None:
-        """If a check is due, cut the connections that hoard memory, and those that stay too long without being a
+        """If a check is due, cut the connections that buffer too much, and those that stay too long without being a
         member's."""
         due = self.next_deadline()
         if due is None or now < due:
             return
         self._next_sweep = now + SWEEP
-        everyone = now >= self._next_of_all and self._may_hoard(now)
+        check_members = now >= self._next_full_sweep and self._should_check_all(now)
         for descriptor, connection in list(self._open.items()):
-            if connection.member and not everyone:
+            if connection.member and not check_members:
                 continue
             age = now - connection.since
             measured = measure(descriptor)
             if measured is None:
                 self.closed(descriptor)
                 continue
-            hoards = measured.received - connection.delivered - age * _HEARTBEATS > self._hoard
-            if hoards or (not connection.member and age > self._time_of_guest(connection, measured.round_trip)):
+            is_buffering = measured.received - connection.delivered - age * _HEARTBEATS > self._max_undelivered
+            if is_buffering or (not connection.member and age > self._guest_timeout(connection, measured.round_trip)):
                 self.cut(descriptor)
 
-    def _time_of_guest(self, connection: _Connection, line: RoundTrip) -> float:
+    def _guest_timeout(self, connection: _Connection, line: RoundTrip) -> float:
         """seconds that the connection of a guest may stay. Before its first message, that is only as long as a
         handshake may take."""
         stay = self._limits.guest_seconds
-        return stay if connection.delivered else min(stay, self._limits.silence(line))
+        return stay if connection.delivered else min(stay, self._limits.first_message_timeout(line))
 
-    def _may_hoard(self, now: float) -> bool:
+    def _should_check_all(self, now: float) -> bool:
         """Whether to check all connections now: this process has grown, or the last check was long ago."""
-        self._next_of_all = now + SWEEP_ALL
+        self._next_full_sweep = now + SWEEP_ALL
         size = _resident()
-        if size < self._size + GROWTH and now < self._surely_at:
-            self._size = min(self._size, size)
+        if size < self._least_memory + GROWTH and now < self._forced_sweep_at:
+            self._least_memory = min(self._least_memory, size)
             return False
-        self._size, self._surely_at = size, now + SURELY
+        self._least_memory, self._forced_sweep_at = size, now + SWEEP_ALL_AT_LEAST
         return True
 
-    def lose(self, addresses: Collection[str]) -> None:
+    def addresses_lost(self, addresses: Collection[str]) -> None:
         """This host has lost these addresses. End the connections to them, because nothing else reports that they are
         dead."""
         for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:

@@ -75,7 +75,7 @@ def source(descriptor: int) -> str:
     return str(address)
 
 
-def bear_silence(descriptor: int, seconds: float) -> None:
+def set_user_timeout(descriptor: int, seconds: float) -> None:
     """Have the kernel end a connection when the other host has not acknowledged sent data for this long."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))

@@ -20,20 +20,20 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.gossip.knock import answers, knock
-from smeg.edges.gossip.own_places import own_places, read_surroundings
-from smeg.edges.gossip.routers import HANDSHAKE, happenings, open_monitor
+from smeg.edges.gossip.own_places import proven_endpoints, read_local_network
+from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.echo import Echo
 from smeg.model.device import MARK
 
-PATIENCE, LONGEST = 2.0, 25.0
-"""seconds for an attempt. On a slow line it has as long as a handshake takes, but not longer than `LONGEST`."""
+MIN_TIMEOUT, MAX_TIMEOUT = 2.0, 25.0
+"""seconds for an attempt. On a slow line it has as long as a handshake takes, but not longer than `MAX_TIMEOUT`."""
 EXCHANGES = HANDSHAKE + 1
 """round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
 KNOCK_EVERY = 0.4
-LOOK_EVERY = 0.05
-"""`KNOCK_EVERY` is in seconds between two packets to one endpoint, `LOOK_EVERY` in seconds between two checks for
+POLL_EVERY = 0.05
+"""`KNOCK_EVERY` is in seconds between two packets to one endpoint, `POLL_EVERY` in seconds between two checks for
 answers."""
-MOST = 8
+MAX_DIAL_BACKS = 8
 """attempts at the same time. Further requests get no answer."""
 _ANSWER = 256
 """bytes of a packet that are read."""
@@ -41,45 +41,45 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 """Returns the literal addresses that are known by now for some endpoints."""
 
 
-class Attempt:
+class DialBackAttempt:
     """Dials a member at the ports in its record, but only at addresses from which it has connected (`own_places`)."""
 
-    def __init__(self, own: Secret, asked: m.DialBack, resolve: Resolve, now: float) -> None:
-        self._asked = asked
-        self._until = now + max(PATIENCE, min(LONGEST, asked.line.time_for(EXCHANGES)))
+    def __init__(self, own: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
+        self._request = request
+        self._deadline = now + max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(EXCHANGES)))
         self._knock_at = now
         self._index = int.from_bytes(os.urandom(4), "big")
         self._tcp = self._udp = False
-        around, record = read_surroundings(), asked.member.record
+        network, record = read_local_network(), request.member.record
         gossip, tunnels = (
-            own_places(asked.address, _resolved(places, resolve, now), around)
-            for places in (record.gossip, record.wireguard)
+            proven_endpoints(request.address, _resolved(endpoints, resolve, now), network)
+            for endpoints in (record.gossip, record.wireguard)
         )
-        self._tunnels = tunnels.places
+        self._tunnels = tunnels.endpoints
         self._unpublished, self._outside = gossip.unpublished, gossip.outside
         # A client publishes no endpoints that could be dialled.
         self._conclusive = bool(record.gossip) and gossip.conclusive and tunnels.conclusive
-        self._echo = Echo(asked.pinged) if asked.pinged else None
+        self._echo = Echo(request.pinged) if request.pinged else None
         self._ponged = False
-        if not gossip.places and self._echo is None:
-            self._until = now
-        self._sockets = {family: _open(family) for family in {_family(place) for place in self._tunnels}}
+        if not gossip.endpoints and self._echo is None:
+            self._deadline = now
+        self._sockets = {family: _open(family) for family in {_family(endpoint) for endpoint in self._tunnels}}
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         # Without this reference the socket would be closed.
         dealer = self._dealer = self._context.socket(zmq.DEALER)
         dealer.setsockopt(zmq.LINGER, 0)
-        dealer.setsockopt(zmq.CURVE_SERVERKEY, asked.member.standing.curve)
+        dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.standing.curve)
         dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own))
         dealer.setsockopt(zmq.CURVE_SECRETKEY, own.reveal())
         self._monitor = open_monitor(self._context, dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
-        for place in gossip.places:
-            dealer.setsockopt(zmq.IPV6, int(":" in place.host))
+        for endpoint in gossip.endpoints:
+            dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
             with suppress(zmq.ZMQError):
-                dealer.connect(f"tcp://{place}")
+                dealer.connect(f"tcp://{endpoint}")
 
-    def look(self, now: float) -> m.DialledBack | None:
+    def poll(self, now: float) -> m.DialledBack | None:
         """The result, or None while it is not known yet."""
-        self._tcp |= any(True for _ in happenings(self._monitor, 16))
+        self._tcp |= any(True for _ in monitor_events(self._monitor, 16))
         self._udp |= any(map(self._answered, self._sockets.values()))
         self._ponged |= self._echo is not None and self._echo.answered()
         if now >= self._knock_at:
@@ -89,54 +89,54 @@ class Attempt:
             if self._echo is not None and not self._ponged:
                 self._echo.send()
         reached = self._tcp and self._udp
-        if now < self._until and not (reached and (self._ponged or self._echo is None)):
+        if now < self._deadline and not (reached and (self._ponged or self._echo is None)):
             return None
-        asked = self._asked
+        request = self._request
         found = m.Reached(self._tcp, self._udp, self._outside) if reached or self._conclusive else None
         if found is not None and reached:
             found = replace(found, unpublished=self._unpublished)
-        return m.DialledBack(asked.mesh, asked.member.key, asked.number, found, self._ponged)
+        return m.DialledBack(request.mesh, request.member.key, request.number, found, self._ponged)
 
     def close(self) -> None:
-        for one in self._sockets.values():
-            one.close()
+        for udp in self._sockets.values():
+            udp.close()
         if self._echo is not None:
             self._echo.close()
         self._context.destroy(linger=0)
 
     def _knock(self) -> None:
-        for place in self._tunnels:
-            key = self._asked.member.standing.wireguard
-            packet = knock(self._asked.secret, key, self._index, time.time(), os.urandom)
+        for endpoint in self._tunnels:
+            key = self._request.member.standing.wireguard
+            packet = knock(self._request.secret, key, self._index, time.time(), os.urandom)
             with suppress(OSError):
-                self._sockets[_family(place)].sendto(packet, (place.host, place.port))
+                self._sockets[_family(endpoint)].sendto(packet, (endpoint.host, endpoint.port))
 
-    def _answered(self, one: socket.socket) -> bool:
+    def _answered(self, udp: socket.socket) -> bool:
         # Packets that are not answers are read and ignored. If a port is closed at the other end, `recv` raises an
         # error.
-        while select.select((one,), (), (), 0)[0]:
+        while select.select((udp,), (), (), 0)[0]:
             with suppress(OSError):
-                if answers(one.recv(_ANSWER), self._index):
+                if answers(udp.recv(_ANSWER), self._index):
                     return True
         return False
 
 
-class Attempts:
+class DialBacks:
     """All attempts that are under way."""
 
     def __init__(self, own: Secret) -> None:
         self._own = own
         """This node's CURVE key. Members are let in even where guests are put off."""
-        self._open: list[Attempt] = []
+        self._open: list[DialBackAttempt] = []
 
-    def begin(self, asked: m.DialBack, resolve: Resolve, now: float) -> None:
-        if len(self._open) < MOST:
-            self._open.append(Attempt(self._own, asked, resolve, now))
+    def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:
+        if len(self._open) < MAX_DIAL_BACKS:
+            self._open.append(DialBackAttempt(self._own, request, resolve, now))
 
-    def look(self, now: float) -> list[m.DialledBack]:
+    def poll(self, now: float) -> list[m.DialledBack]:
         found = []
         for attempt in list(self._open):
-            outcome = attempt.look(now)
+            outcome = attempt.poll(now)
             if outcome is not None:
                 self._open.remove(attempt)
                 attempt.close()
@@ -144,25 +144,25 @@ class Attempts:
         return found
 
     def next_deadline(self, now: float) -> float | None:
-        return now + LOOK_EVERY if self._open else None
+        return now + POLL_EVERY if self._open else None
 
     def close(self) -> None:
         while self._open:
             self._open.pop().close()
 
 
-def _resolved(places: Iterable[Endpoint], resolve: Resolve, now: float) -> list[Endpoint]:
+def _resolved(endpoints: Iterable[Endpoint], resolve: Resolve, now: float) -> list[Endpoint]:
     """Replace names by their addresses. Names without a known address stay as they are."""
-    return [found for place in places for found in resolve((place,), now) or (place,)]
+    return [found for endpoint in endpoints for found in resolve((endpoint,), now) or (endpoint,)]
 
 
-def _family(place: Endpoint) -> socket.AddressFamily:
-    return socket.AF_INET6 if ":" in place.host else socket.AF_INET
+def _family(endpoint: Endpoint) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
 
 
 def _open(family: socket.AddressFamily) -> socket.socket:
-    one = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    udp = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     # Marked like WireGuard's own packets, so that no tunnel carries them.
     with suppress(PermissionError):
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
-    return one
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+    return udp

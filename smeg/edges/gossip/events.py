@@ -18,20 +18,19 @@ class Reason(StrEnum):
     CLOSED = "connection closed"
     NO_HANDSHAKE = "not this node, or not smegmesh"
     """The host accepts connections, but the program there holds another key or speaks another protocol."""
-    PUT_OFF = "does not let us in yet"
+    HANDSHAKE_TIMEOUT = "does not let us in yet"
     """The host accepts connections, but did not finish the handshake. The node is busy, hangs, or takes no guests
     now."""
     DENIED = "refuses us"
-    """The node ended the handshake with a denial, because this node is evicted there."""
+    """The node ended the handshake with a denial."""
     NO_ANSWER = "lets us in, but does not answer"
     ENDPOINT_IN_USE = "another key is dialled at this endpoint"
     BAD_ENDPOINT = "not a literal address and port"
     TOO_MANY = "too many connections are kept already"
-    EVICTED = "evicted"
 
 
 @dataclass(frozen=True, slots=True)
-class Accepted:
+class TcpConnected:
     """A host has accepted a TCP connection to the holder of `curve`. The handshake takes some more round trips."""
 
     curve: bytes
@@ -39,7 +38,7 @@ class Accepted:
 
 
 @dataclass(frozen=True, slots=True)
-class Greeted:
+class InboundOpened:
     """The holder of `curve` has sent its first message over a connection that it made to this node."""
 
     curve: bytes
@@ -55,7 +54,7 @@ class Connected:
 
 
 @dataclass(frozen=True, slots=True)
-class Lost:
+class Disconnected:
     """A connection that had been answered has ended. It is tried again."""
 
     curve: bytes
@@ -63,14 +62,14 @@ class Lost:
 
 
 @dataclass(frozen=True, slots=True)
-class Parted:
+class InboundClosed:
     """The last connection that the holder of `curve` made to this node has ended, and this node did not end it."""
 
     curve: bytes
 
 
 @dataclass(frozen=True, slots=True)
-class Idle:
+class ClosedIdle:
     """A connection was closed because nothing went over it. It is not tried again until it is dialled."""
 
     curve: bytes
@@ -78,7 +77,7 @@ class Idle:
 
 
 @dataclass(frozen=True, slots=True)
-class Unanswered:
+class ConnectFailed:
     """An attempt has failed. The next endpoint is tried."""
 
     curve: bytes
@@ -87,7 +86,7 @@ class Unanswered:
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class ConnectRefused:
     """The host reports that nothing listens on the port. So the host is up, but its daemon is not.
 
     This is evidence, not proof: a firewall in front of the host may have sent the report.
@@ -98,49 +97,49 @@ class Refused:
 
 
 @dataclass(frozen=True, slots=True)
-class Deaf:
+class AcceptPaused:
     """No connections are accepted at the moment."""
 
     problem: Problem
 
 
 @dataclass(frozen=True, slots=True)
-class Hearing:
+class AcceptResumed:
     """Connections are accepted again."""
 
 
 @dataclass(frozen=True, slots=True)
-class Crowded:
+class SilentFlood:
     """One address holds so many silent connections to this node that the oldest are cut."""
 
     problem: Problem
 
 
 @dataclass(frozen=True, slots=True)
-class CrowdGone:
+class SilentFloodOver:
     """No address has held too many silent connections for a while."""
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
-    """The holder of `curve`, which this node dialled, tells from which address it sees this node: 4 or 16 bytes."""
+class AddressReported:
+    """The holder of `curve`, which this node dialled, reports from which address it sees this node: 4 or 16 bytes."""
 
     curve: bytes
     address: bytes
 
 
 Event = (
-    Accepted
-    | Greeted
+    TcpConnected
+    | InboundOpened
     | Connected
-    | Lost
-    | Parted
-    | Idle
-    | Unanswered
-    | Refused
-    | Deaf
-    | Hearing
-    | Crowded
-    | CrowdGone
-    | Seen
+    | Disconnected
+    | InboundClosed
+    | ClosedIdle
+    | ConnectFailed
+    | ConnectRefused
+    | AcceptPaused
+    | AcceptResumed
+    | SilentFlood
+    | SilentFloodOver
+    | AddressReported
 )

@@ -30,7 +30,7 @@ DIAL_BACK = b"D"
 """The sender asks to be dialled, so the address from which it connects is needed."""
 FROM_GUEST = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
-FROM_STRANGE_SERVER = frozenset({b"W", b"M"})
+FROM_UNKNOWN_SERVER = frozenset({b"W", b"M"})
 """The channels on which a server that this node dialled may send before it is known as a member: the answer to a
 request to join."""
 

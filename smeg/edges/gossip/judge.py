@@ -13,9 +13,9 @@ import zmq
 from smeg.allowance import Allowance, Allowances
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.budget import Budget
-from smeg.edges.gossip.frames import FROM_GUEST, FROM_STRANGE_SERVER, HELLO, HELLO_ANSWER
+from smeg.edges.gossip.frames import FROM_GUEST, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.zap import Door
+from smeg.edges.gossip.zap import AccessPolicy
 from smeg.errors import RemoteError
 
 _OWN_ID_BYTES = 5
@@ -47,30 +47,30 @@ def peer_address(head: zmq.Frame) -> str:
         return ""
 
 
-class Judge:
+class MessageFilter:
     """All methods raise `RemoteError`, whose code is the reason to count. `dialled` are the keys that this node
     dials."""
 
-    def __init__(self, door: Door, dialled: Container[bytes], limits: Limits) -> None:
-        self._door = door
+    def __init__(self, policy: AccessPolicy, dialled: Container[bytes], limits: Limits) -> None:
+        self._policy = policy
         self._dialled = dialled
         self._guests = Allowances(
             limits.guest_messages_rate,
             limits.guest_messages_burst,
             Allowance(limits.all_guests_messages_rate, limits.all_guests_messages_burst),
-            limits.guest_links,
+            limits.max_inbound_for_guests,
         )
         self._members = Budget(limits)
         self._guest_message = limits.guest_message_bytes
 
-    def client(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
+    def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check a message of `size` bytes on a connection that `curve` made to this node. Members may send much, guests
         only a few requests to join. A node that this node dials may also answer a request to join."""
         if channel == HELLO_ANSWER:
             raise RemoteError("bad-channel", "only the node that was dialled answers a hello")
         # A node that was asked to let this node in, or to recognise it again, answers over its own connection if it has
         # one.
-        if curve in self._door.members or (channel in FROM_STRANGE_SERVER and curve in self._dialled):
+        if curve in self._policy.members or (channel in FROM_UNKNOWN_SERVER and curve in self._dialled):
             self._spend(curve, channel, size, now)
             return
         if channel not in FROM_GUEST and channel != HELLO:
@@ -78,12 +78,12 @@ class Judge:
         if not self._guests.take(curve, now, 1 + size // self._guest_message):
             raise RemoteError("guest-rate", "guests send too many requests")
 
-    def server(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
+    def check_outbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
         """Check a message of `size` bytes on a connection that this node made. Members may send much, others only the
         answer to a request to join."""
         if channel == HELLO:
             raise RemoteError("bad-channel", "only the node that dials says hello")
-        if channel != HELLO_ANSWER and curve not in self._door.members and channel not in FROM_STRANGE_SERVER:
+        if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in FROM_UNKNOWN_SERVER:
             raise RemoteError("server-channel", "a node that is not a member may only answer a request to join")
         self._spend(curve, channel, size, now)
 

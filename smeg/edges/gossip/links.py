@@ -16,10 +16,19 @@ import zmq
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
-from smeg.edges.gossip.descriptors import bear_silence, own_address, round_trip
-from smeg.edges.gossip.events import Accepted, Connected, Event, Idle, Lost, Reason, Refused, Unanswered
+from smeg.edges.gossip.descriptors import own_address, round_trip, set_user_timeout
+from smeg.edges.gossip.events import (
+    ClosedIdle,
+    Connected,
+    ConnectFailed,
+    ConnectRefused,
+    Disconnected,
+    Event,
+    Reason,
+    TcpConnected,
+)
 from smeg.edges.gossip.frames import HELLO_FRAMES
-from smeg.edges.gossip.routers import Happening, Limits, happenings, make_router, open_monitor, pace_links
+from smeg.edges.gossip.routers import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
 from smeg.edges.gossip.targets import Attempt, Target, literal
 from smeg.errors import RemoteError
 from smeg.model.round_trip import RoundTrip
@@ -39,7 +48,7 @@ _WATCHED = (
 )
 
 
-class Links:
+class Dialler:
     """All connections that this node makes. Events are collected in `events`, which the owner empties."""
 
     def __init__(
@@ -49,10 +58,10 @@ class Links:
         self._unacknowledged = limits.unacknowledged
         self._rng = rng
         self._targets: dict[bytes, Target] = {}
-        self._by_link: dict[bytes, Target] = {}
+        self._by_routing_id: dict[bytes, Target] = {}
         self._by_address: dict[str, Target] = {}
         self._numbers = count(1)
-        self._soonest: float | None = None
+        self._next_deadline: float | None = None
         """Nothing is due before this time. Changes may leave it too early, and `tick` makes it exact."""
         self.events: list[Event] = []
         self.socket = make_router(context, curve, limits)
@@ -73,13 +82,13 @@ class Links:
         return iter(self._targets)
 
     def connected(self) -> int:
-        """The number of connections that were answered and still stand."""
-        return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered is not None)
+        """The number of connections that were answered and are still open."""
+        return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered_at is not None)
 
     def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """The current round-trip time of each connection that stands, with the key that was dialled."""
+        """The current round-trip time of each open connection, with the key that was dialled."""
         for target in self._targets.values():
-            if target.attempt and target.attempt.answered is not None and target.attempt.descriptor is not None:
+            if target.attempt and target.attempt.answered_at is not None and target.attempt.descriptor is not None:
                 yield target.curve, round_trip(target.attempt.descriptor)
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
@@ -91,248 +100,250 @@ class Links:
             self._try_next(target, now)
 
     def redial(
-        self, curve: bytes, endpoints: tuple[Endpoint, ...], place: Endpoint | None, now: float
+        self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
-        """Try to connect at once, whatever failed before: to `place` if it is given, or else to the next of
+        """Try to connect at once, whatever failed before: to `first` if it is given, or else to the next of
         `endpoints`. After that, go on as usual.
 
-        An attempt under way and a connection that stands are left alone. Returns the endpoints that are used.
+        An attempt under way and an open connection are left alone. Returns the endpoints that are used.
         """
         target = self._target(curve, endpoints, now)
         if target is None:
             return ()
         if target.attempt is None:
-            if place is None:
+            if first is None:
                 self._try_next(target, now)
             else:
-                self._try(target, self._attempt(place, target, now, aside=True), now)
+                self._try(target, self._attempt(first, target, now, out_of_turn=True), now)
         return target.endpoints
 
-    def follow(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """`curve` is at these endpoints now. A connection to any other endpoint is closed and made anew."""
         target = self._target(curve, endpoints, now)
         if target is None or target.attempt is None or target.attempt.endpoint in target.endpoints:
             return
-        if target.attempt.answered is not None:
+        if target.attempt.answered_at is not None:
             target.position = 0
-            self._lost(target, target.attempt, now)
+            self._reconnect(target, target.attempt, now)
 
-    def lose(self, addresses: Collection[str], now: float) -> None:
+    def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """This host has lost these addresses. Connections from them are dead, and are made anew at once."""
         for target in self._targets.values():
             attempt = target.attempt
             if attempt is None or attempt.descriptor is None or own_address(attempt.descriptor) not in addresses:
                 continue
-            if attempt.answered is None:
-                self._unanswered(target, attempt, Reason.CLOSED, now)
+            if attempt.answered_at is None:
+                self._fail(target, attempt, Reason.CLOSED, now)
             else:
-                self._lost(target, attempt, now)
+                self._reconnect(target, attempt, now)
 
-    def attend(self, limits: Limits, now: float) -> None:
-        """Check as often as these limits say whether connections are alive. The connections that stand are made anew
+    def set_keepalive(self, limits: Limits, now: float) -> None:
+        """Check as often as these limits say whether connections are alive. The open connections are made anew
         for that."""
-        pace_links(self.socket, limits)
+        set_keepalive(self.socket, limits)
         self._unacknowledged = limits.unacknowledged
         for target in self._targets.values():
-            if target.attempt is not None and target.attempt.answered is not None:
-                self._lost(target, target.attempt, now)
+            if target.attempt is not None and target.attempt.answered_at is not None:
+                self._reconnect(target, target.attempt, now)
 
     def hang_up(self, curve: bytes) -> None:
         """Close the connection to `curve`, and stop dialling it."""
         if target := self._targets.pop(curve, None):
             self._end(target)
         if not self._targets:
-            self._soonest = None
+            self._next_deadline = None
 
     def _target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
         """The target for `curve`, with those of the endpoints that can be used. It is made if necessary. Returns None
         if it cannot be made."""
         usable = []
         for endpoint in endpoints[: self._limits.endpoints]:
-            if place := literal(endpoint):
-                usable.append(place)
+            if address := literal(endpoint):
+                usable.append(address)
             else:
-                self.events.append(Unanswered(curve, endpoint, Reason.BAD_ENDPOINT))
+                self.events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
         distinct = tuple(dict.fromkeys(usable))
         target = self._targets.get(curve)
         if target is not None:
-            target.wanted = now
+            target.wanted_at = now
             if distinct and distinct != target.endpoints:
                 target.endpoints = distinct
-                target.position = -1 if target.attempt and not target.attempt.aside else 0
-                target.again = min(target.again, now + self._jittered(self._limits.retry_first))
-                self._wake(target.again)
-        elif distinct and len(self._targets) >= self._limits.dialled:
-            self.events.append(Unanswered(curve, distinct[0], Reason.TOO_MANY))
+                target.position = -1 if target.attempt and not target.attempt.out_of_turn else 0
+                target.retry_at = min(target.retry_at, now + self._jittered(self._limits.retry_first))
+                self._wake_at(target.retry_at)
+        elif distinct and len(self._targets) >= self._limits.max_outbound:
+            self.events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
         elif distinct:
-            target = self._targets[curve] = Target(curve, distinct, again=now, wanted=now)
+            target = self._targets[curve] = Target(curve, distinct, retry_at=now, wanted_at=now)
         return target
 
-    def link(self, curve: bytes) -> bytes | None:
+    def routing_id(self, curve: bytes) -> bytes | None:
         """The routing id of the connection to `curve`, if the other end has answered."""
         target = self._targets.get(curve)
-        if target is None or target.attempt is None or target.attempt.answered is None:
+        if target is None or target.attempt is None or target.attempt.answered_at is None:
             return None
-        return target.attempt.link
+        return target.attempt.routing_id
 
-    def owner(self, link: bytes) -> bytes:
-        """The key of the server on this link, proved by its handshake. Raises `RemoteError` if the connection was given
-        up."""
-        if target := self._by_link.get(link):
+    def key_of(self, routing_id: bytes) -> bytes:
+        """The key of the server on this connection, proved by its handshake. Raises `RemoteError` if the connection was
+        given up."""
+        if target := self._by_routing_id.get(routing_id):
             return target.curve
         raise RemoteError("late", "this connection has been closed already")
 
-    def answered(self, link: bytes, now: float) -> None:
-        """A hello was answered on this link, so the other end is there and lets this node in."""
-        target = self._by_link.get(link)
-        if target and target.attempt and target.attempt.answered is None:
-            target.answered(target.attempt, now)
+    def answered(self, routing_id: bytes, now: float) -> None:
+        """A hello was answered on this connection, so the other end is there and lets this node in."""
+        target = self._by_routing_id.get(routing_id)
+        if target and target.attempt and target.attempt.answered_at is None:
+            target.mark_answered(target.attempt, now)
             if target.attempt.descriptor is not None:
                 # By now the kernel has measured several round trips.
                 target.line = round_trip(target.attempt.descriptor)
-                bear_silence(target.attempt.descriptor, max(self._unacknowledged, target.line.time_for(2)))
-            self._wake(target.due(self._limits))
+                set_user_timeout(target.attempt.descriptor, max(self._unacknowledged, target.line.time_for(2)))
+            self._wake_at(target.deadline(self._limits))
             self.events.append(Connected(target.curve, target.attempt.endpoint))
 
-    def used(self, link: bytes, now: float) -> None:
-        if (target := self._by_link.get(link)) and target.attempt:
-            target.attempt.used = now
+    def used(self, routing_id: bytes, now: float) -> None:
+        if (target := self._by_routing_id.get(routing_id)) and target.attempt:
+            target.attempt.used_at = now
 
-    def watch(self, now: float) -> None:
+    def read_monitor(self, now: float) -> None:
         """Read the monitor's events about the attempts."""
-        for happening in happenings(self.monitor, self._limits.batch * 4):
-            target = self._by_address.get(happening.endpoint)
+        for event in monitor_events(self.monitor, self._limits.batch * 4):
+            target = self._by_address.get(event.endpoint)
             if target and target.attempt:
-                self._happened(target, target.attempt, happening, now)
+                self._handle_event(target, target.attempt, event, now)
 
-    def _happened(self, target: Target, attempt: Attempt, happening: Happening, now: float) -> None:
+    def _handle_event(self, target: Target, attempt: Attempt, event: MonitorEvent, now: float) -> None:
         # The end of a connection counts only after the beginning of this attempt was reported. Otherwise the event may
         # be a late one about the attempt before.
-        match happening.event:
+        match event.kind:
             case zmq.EVENT_CONNECT_DELAYED:
                 attempt.begun = True
             case zmq.EVENT_CONNECTED:
                 attempt.begun = True
-                attempt.descriptor, attempt.connected = happening.value, now
-                attempt.line = target.line = round_trip(happening.value)
-                target.heard = True
-                self._wake(attempt.due(self._limits))
-                self.events.append(Accepted(target.curve, attempt.line))
+                attempt.descriptor, attempt.connected_at = event.value, now
+                attempt.line = target.line = round_trip(event.value)
+                target.was_accepted = True
+                self._wake_at(attempt.deadline(self._limits))
+                self.events.append(TcpConnected(target.curve, attempt.line))
             case zmq.EVENT_HANDSHAKE_SUCCEEDED:
-                attempt.shaken = True
+                attempt.handshake_done = True
             case zmq.EVENT_CLOSED if attempt.begun and attempt.descriptor is None:
-                attempt.ended = now
-                self._wake(attempt.due(self._limits))
-            case zmq.EVENT_CONNECT_RETRIED if attempt.ended is not None:
-                self._unanswered(target, attempt, Reason.UNREACHABLE, now)
-            case zmq.EVENT_DISCONNECTED if attempt.descriptor == happening.value:
-                if attempt.answered is None:
-                    self._unanswered(target, attempt, Reason.CLOSED, now)
+                attempt.failed_at = now
+                self._wake_at(attempt.deadline(self._limits))
+            case zmq.EVENT_CONNECT_RETRIED if attempt.failed_at is not None:
+                self._fail(target, attempt, Reason.UNREACHABLE, now)
+            case zmq.EVENT_DISCONNECTED if attempt.descriptor == event.value:
+                if attempt.answered_at is None:
+                    self._fail(target, attempt, Reason.CLOSED, now)
                 else:
-                    self._lost(target, attempt, now)
+                    self._reconnect(target, attempt, now)
             case zmq.EVENT_HANDSHAKE_FAILED_AUTH if attempt.descriptor is not None:
-                self._unanswered(target, attempt, Reason.DENIED, now)
+                self._fail(target, attempt, Reason.DENIED, now)
             case zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL if attempt.descriptor is not None:
-                self._unanswered(target, attempt, Reason.NO_HANDSHAKE, now)
+                self._fail(target, attempt, Reason.NO_HANDSHAKE, now)
             case zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL if attempt.descriptor is not None:
                 # Either side's handshake may time out first. The errno depends on that, but the elapsed time does not.
-                silent = now - attempt.connected >= self._limits.handshake / 2
-                self._unanswered(target, attempt, Reason.PUT_OFF if silent else Reason.NO_HANDSHAKE, now)
+                silent = now - attempt.connected_at >= self._limits.handshake / 2
+                self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if silent else Reason.NO_HANDSHAKE, now)
 
     def tick(self, now: float) -> None:
         """Start attempts that are due, give up those that were not answered, and close idle connections."""
-        if self._soonest is None or now < self._soonest:
+        if self._next_deadline is None or now < self._next_deadline:
             return
         # If this call is late, the monitor may have had the awaited events for long.
-        self.watch(now)
+        self.read_monitor(now)
         for target in list(self._targets.values()):
-            if now >= target.due(self._limits):
+            if now >= target.deadline(self._limits):
                 self._act(target, now)
-        self._soonest = min((target.due(self._limits) for target in self._targets.values()), default=None)
+        self._next_deadline = min((target.deadline(self._limits) for target in self._targets.values()), default=None)
 
     def _act(self, target: Target, now: float) -> None:
         attempt = target.attempt
-        if attempt is not None and attempt.answered is not None:
-            self.events.append(Idle(target.curve, attempt.endpoint))
+        if attempt is not None and attempt.answered_at is not None:
+            self.events.append(ClosedIdle(target.curve, attempt.endpoint))
             self.hang_up(target.curve)
-        elif attempt is not None and attempt.ended is not None:
-            self._failed(target, attempt, Refused(target.curve, attempt.endpoint), now)
+        elif attempt is not None and attempt.failed_at is not None:
+            self._retry_later(target, attempt, ConnectRefused(target.curve, attempt.endpoint), now)
         elif attempt is not None:
-            self._unanswered(target, attempt, attempt.silence(), now)
-        elif now >= target.wanted + self._limits.idle:
+            self._fail(target, attempt, attempt.timeout_reason(), now)
+        elif now >= target.wanted_at + self._limits.idle:
             self.hang_up(target.curve)
         else:
             self._try_next(target, now)
 
     def next_deadline(self) -> float | None:
         """Never later than the time at which `tick` has something to do, but sometimes earlier."""
-        return self._soonest
+        return self._next_deadline
 
-    def _wake(self, at: float) -> None:
-        self._soonest = at if self._soonest is None else min(self._soonest, at)
+    def _wake_at(self, at: float) -> None:
+        self._next_deadline = at if self._next_deadline is None else min(self._next_deadline, at)
 
     def _try_next(self, target: Target, now: float) -> None:
         self._try(target, self._attempt(target.next_endpoint, target, now), now)
 
-    def _attempt(self, endpoint: Endpoint, target: Target, now: float, aside: bool = False) -> Attempt:
-        link, patience = b"\x01" + next(self._numbers).to_bytes(8, "big"), target.patience(self._limits)
-        return Attempt(link, endpoint, f"tcp://{endpoint}", now, patience, aside)
+    def _attempt(self, endpoint: Endpoint, target: Target, now: float, out_of_turn: bool = False) -> Attempt:
+        routing_id = b"\x01" + next(self._numbers).to_bytes(8, "big")
+        return Attempt(
+            routing_id, endpoint, f"tcp://{endpoint}", now, target.connect_timeout(self._limits), out_of_turn
+        )
 
     def _try(self, target: Target, attempt: Attempt, now: float) -> None:
         if attempt.address in self._by_address:
             # `disconnect` identifies a connection by its address, and would end the other key's connection, too.
-            self._unanswered(target, attempt, Reason.ENDPOINT_IN_USE, now)
+            self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)
             return
         self.socket.setsockopt(zmq.CURVE_SERVERKEY, target.curve)
-        self.socket.setsockopt(zmq.CONNECT_ROUTING_ID, attempt.link)
+        self.socket.setsockopt(zmq.CONNECT_ROUTING_ID, attempt.routing_id)
         self.socket.setsockopt(zmq.IPV6, int(":" in attempt.endpoint.host))
         try:
             self.socket.connect(attempt.address)
         except zmq.ZMQError:
-            self._unanswered(target, attempt, Reason.BAD_ENDPOINT, now)
+            self._fail(target, attempt, Reason.BAD_ENDPOINT, now)
             return
         target.attempt = attempt
-        self._wake(target.due(self._limits))
-        self._by_link[attempt.link] = self._by_address[attempt.address] = target
+        self._wake_at(target.deadline(self._limits))
+        self._by_routing_id[attempt.routing_id] = self._by_address[attempt.address] = target
         with contextlib.suppress(zmq.ZMQError):
-            self.socket.send_multipart([attempt.link, *HELLO_FRAMES], zmq.NOBLOCK)
+            self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
 
-    def _unanswered(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
-        self._failed(target, attempt, Unanswered(target.curve, attempt.endpoint, reason), now)
+    def _fail(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
+        self._retry_later(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)
 
-    def _failed(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
+    def _retry_later(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
         """End the attempt and go on to the next endpoint, or wait when all of them have been tried."""
         self.events.append(event)
         self._end(target)
-        if attempt.aside:
-            target.again = max(target.again, now + self._jittered(self._limits.retry_first))
-            self._wake(target.again)
+        if attempt.out_of_turn:
+            target.retry_at = max(target.retry_at, now + self._jittered(self._limits.retry_first))
+            self._wake_at(target.retry_at)
             return
         target.position += 1
         target.failures += 1
         rounds, within = divmod(target.failures, len(target.endpoints))
         wait = self._limits.retry_first
         if within == 0:
-            most = self._limits.retry_most_heard if target.heard else self._limits.retry_most
-            wait = min(most, wait * 2.0 ** min(rounds, 32))
-            target.heard = False
-        target.again = now + self._jittered(wait)
-        self._wake(target.again)
+            longest = self._limits.retry_max_if_accepted if target.was_accepted else self._limits.retry_max
+            wait = min(longest, wait * 2.0 ** min(rounds, 32))
+            target.was_accepted = False
+        target.retry_at = now + self._jittered(wait)
+        self._wake_at(target.retry_at)
 
-    def _lost(self, target: Target, attempt: Attempt, now: float) -> None:
-        """Try the same endpoint again. The wait is short if the connection had stood for long."""
-        stood = now - (attempt.answered or now)
-        if stood >= self._limits.stable:
+    def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
+        """Try the same endpoint again. The wait is short if the connection had lasted for long."""
+        lifetime = now - (attempt.answered_at or now)
+        if lifetime >= self._limits.stable:
             target.failures = 0
-        target.wanted = now
-        target.position -= not attempt.aside
-        self._failed(target, attempt, Lost(target.curve, attempt.endpoint), now)
+        target.wanted_at = now
+        target.position -= not attempt.out_of_turn
+        self._retry_later(target, attempt, Disconnected(target.curve, attempt.endpoint), now)
 
     def _end(self, target: Target) -> None:
         attempt, target.attempt = target.attempt, None
         if attempt is None:
             return
-        self._by_link.pop(attempt.link, None)
+        self._by_routing_id.pop(attempt.routing_id, None)
         self._by_address.pop(attempt.address, None)
         # After a denial, libzmq has already closed the connection and no longer knows the address.
         with contextlib.suppress(zmq.ZMQError):

@@ -18,7 +18,7 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.routers import Limits, happenings, make_server, open_monitor
+from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
 from smeg.errors import LocalError, Problem
 
 ANY = "*"
@@ -53,7 +53,7 @@ class Listener:
         self.socket = make_server(context, curve, limits)
         self.monitor = open_monitor(context, self.socket, "listener", _WATCHED)
         self._bound = self._bind(address, port)
-        self._deaf_until: float | None = None
+        self._paused_until: float | None = None
         self.port = int(self._bound.rpartition(":")[2])
 
     def _bind(self, address: str, port: int) -> str:
@@ -74,33 +74,33 @@ class Listener:
         """Listen on this address and port from now on. Connections stay. Raises `LocalError`, and then nothing has
         changed."""
         before, self._bound = self._bound, self._bind(address, port)
-        if not self.deaf:
+        if not self.is_paused:
             self.socket.unbind(before)
-        self._deaf_until = None
+        self._paused_until = None
         self.port = int(self._bound.rpartition(":")[2])
 
-    def watch(self, now: float) -> Problem | None:
+    def read_monitor(self, now: float) -> Problem | None:
         """Read the events of the monitor. Returns a problem if no connections are accepted from now on."""
         problem = None
-        for happening in happenings(self.monitor, self._limits.batch * 4):
-            match happening.event:
+        for event in monitor_events(self.monitor, self._limits.batch * 4):
+            match event.kind:
                 case zmq.EVENT_LISTENING:
-                    _keep_packets_small(happening.value)
+                    _keep_packets_small(event.value)
                 case zmq.EVENT_ACCEPTED:
-                    self.connections.opened(happening.value, now)
+                    self.connections.opened(event.value, now)
                 case zmq.EVENT_DISCONNECTED:
-                    self.connections.closed(happening.value)
+                    self.connections.closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
-                    problem = self._stop_accepting(now, happening.value) or problem
+                    problem = self._stop_accepting(now, event.value) or problem
                 case _:
                     self.counts["handshake-failed"] += 1
         return problem
 
     def _stop_accepting(self, now: float, number: int) -> Problem | None:
-        if self._deaf_until is not None:
+        if self._paused_until is not None:
             return None
-        self._deaf_until = now + self._limits.deaf
+        self._paused_until = now + self._limits.accept_pause
         with contextlib.suppress(zmq.ZMQError):
             self.socket.unbind(self._bound)
         return Problem(
@@ -110,26 +110,28 @@ class Listener:
         )
 
     @property
-    def deaf(self) -> bool:
+    def is_paused(self) -> bool:
         """Whether no connections are accepted at the moment."""
-        return self._deaf_until is not None
+        return self._paused_until is not None
 
     def tick(self, now: float) -> Problem | None:
         """Accept connections again when the pause is over, and cut those that misuse this node. Returns a problem if
         binding fails."""
         self.connections.sweep(now)
-        if self._deaf_until is None or now < self._deaf_until:
+        if self._paused_until is None or now < self._paused_until:
             return None
         try:
             self.socket.bind(self._bound)
         except zmq.ZMQError as error:
-            self._deaf_until = now + self._limits.deaf
+            self._paused_until = now + self._limits.accept_pause
             return _explained(error, self._bound, self.port).problem
-        self._deaf_until = None
+        self._paused_until = None
         return None
 
     def next_deadline(self) -> float | None:
-        return min((at for at in (self._deaf_until, self.connections.next_deadline()) if at is not None), default=None)
+        return min(
+            (at for at in (self._paused_until, self.connections.next_deadline()) if at is not None), default=None
+        )
 
 
 def _keep_packets_small(descriptor: int) -> None:

@@ -22,9 +22,7 @@ from smeg.public_addresses import is_public
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
-    """The network around this host."""
-
+class LocalNetwork:
     links: Links
     is_routed: Callable[[Endpoint], bool]
     """Whether the kernel has a route to an endpoint."""
@@ -32,69 +30,71 @@ class Surroundings:
     """Whether the route to an address leads through a mesh."""
 
 
-def read_surroundings() -> Surroundings:
-    return Surroundings(read_links(), reachable, leads_into_mesh)
+def read_local_network() -> LocalNetwork:
+    return LocalNetwork(read_links(), reachable, leads_into_mesh)
 
 
 @dataclass(frozen=True, slots=True)
-class OwnPlaces:
-    places: tuple[Endpoint, ...]
+class ProvenEndpoints:
+    endpoints: tuple[Endpoint, ...]
     conclusive: bool
-    """Whether the member cannot be dialled at all if nothing answers at `places`. Otherwise it may still be at an
+    """Whether the member cannot be dialled at all if nothing answers at `endpoints`. Otherwise it may still be at an
     address that it has not proven."""
     outside: bool
     """Whether the member is beyond the networks of this host."""
     unpublished: str = ""
-    """The address of `places`, if the member does not publish it."""
+    """The address of `endpoints`, if the member does not publish it."""
 
 
-def own_places(address: str, published: Iterable[Endpoint], around: Surroundings) -> OwnPlaces:
+def proven_endpoints(address: str, published: Iterable[Endpoint], network: LocalNetwork) -> ProvenEndpoints:
     """The endpoints in `published` that are at `address`, from which the member's connection comes. Names that are not
     resolved yet may lead anywhere."""
-    known, source = tuple(published), _plain(address)
-    if source is None or not _is_elsewhere(source, around):
-        return OwnPlaces((), False, False)
-    places = tuple(place for place in known if _is_at(place.host, source, around))
-    others = [place for place in known if place not in places]
-    if places:
+    known, source = tuple(published), _parse(address)
+    if source is None or not _is_other_host(source, network):
+        return ProvenEndpoints((), False, False)
+    endpoints = tuple(endpoint for endpoint in known if _is_at(endpoint.host, source, network))
+    others = [endpoint for endpoint in known if endpoint not in endpoints]
+    if endpoints:
         # A host seldom connects by both IPv4 and IPv6. But a firewall that closes one of them closes the other, too.
-        others = [place for place in others if not _is_other_family(place.host, source)]
-    unproven = any(_may_lead_to_it(place, around) for place in others)
-    if not places:
+        others = [endpoint for endpoint in others if not _is_other_family(endpoint.host, source)]
+    unproven = any(_may_lead_to_member(endpoint, network) for endpoint in others)
+    if not endpoints:
         # Behind a NAT, the member is in another network, even if its router is a neighbour of this host.
-        translated = dict.fromkeys(Endpoint(str(source), place.port) for place in known)
-        return OwnPlaces(tuple(translated), not unproven, True, str(source))
-    return OwnPlaces(places, not unproven, not around.links.lead_to(str(source)))
+        translated = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in known)
+        return ProvenEndpoints(tuple(translated), not unproven, True, str(source))
+    return ProvenEndpoints(endpoints, not unproven, not network.links.lead_to(str(source)))
 
 
-def _is_at(host: str, source: IPv4Address | IPv6Address, around: Surroundings) -> bool:
+def _is_at(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     if host == str(source) or source.version == 4:
         return host == str(source)
-    beside = _plain(host)
-    return beside is not None and _is_elsewhere(beside, around) and beside in IPv6Network((int(source) >> 64 << 64, 64))
+    beside = _parse(host)
+    return (
+        beside is not None and _is_other_host(beside, network) and beside in IPv6Network((int(source) >> 64 << 64, 64))
+    )
 
 
 def _is_other_family(host: str, source: IPv4Address | IPv6Address) -> bool:
-    address = _plain(host)
+    address = _parse(host)
     return address is not None and address.version != source.version
 
 
-def _may_lead_to_it(place: Endpoint, around: Surroundings) -> bool:
+def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
     """Whether a member that connects from elsewhere may be found at this endpoint. It cannot be at a private address,
     because there would be a NAT between."""
     try:
-        return is_public(place.host) and around.is_routed(place)
+        return is_public(endpoint.host) and network.is_routed(endpoint)
     except ValueError:
         return True
 
 
-def _is_elsewhere(address: IPv4Address | IPv6Address, around: Surroundings) -> bool:
+def _is_other_host(address: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     """Whether the address belongs to another host, and is not in a mesh."""
     useless = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
-    return not useless and not around.links.are_here(str(address)) and not around.in_mesh(str(address))
+    return not useless and not network.links.are_here(str(address)) and not network.in_mesh(str(address))
 
 
-def _plain(address: str) -> IPv4Address | IPv6Address | None:
+def _parse(address: str) -> IPv4Address | IPv6Address | None:
     """Parse an address. IPv4-mapped addresses become IPv4. Returns None if it is not an address."""
     try:
         found = ip_address(address.partition("%")[0])

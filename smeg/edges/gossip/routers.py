@@ -20,15 +20,15 @@ from smeg.model.round_trip import RoundTrip
 
 ZAP_DOMAIN = b"smegmesh"
 _BACKLOG = 256
-SECOND = 1.25
+INBOUND_KEEPALIVE_FACTOR = 1.25
 _READABLE = int(zmq.POLLIN)
-UNKNOWN_LINE = 15.0
+UNMEASURED_TIMEOUT = 15.0
 """seconds for which a connection may be silent before its round-trip time was measured."""
 HANDSHAKE = 4
 """round trips from a TCP connection until both sides know each other: two for ZeroMQ's greeting, two for CURVE."""
 _OTHER_FILES = 192
 """file descriptors that a daemon needs for everything but gossip."""
-_FILES_OF_A_LINK = 2
+_FILES_PER_OUTBOUND = 2
 """file descriptors that libzmq needs for each connection that it makes."""
 
 
@@ -37,11 +37,11 @@ class Limits:
     """The limits of one transport. Times are in seconds, rates in 1/s, queues in messages per connection, sizes in
     bytes."""
 
-    links: int = 4096
-    """Connections that others made to this node. Above this number even members are put off."""
-    guest_links: int = 2048
-    """Connections that others made to this node. Above this number guests are put off."""
-    dialled: int = 512
+    max_inbound: int = 4096
+    """Connections that others made to this node. Above this number even members have to try again later."""
+    max_inbound_for_guests: int = 2048
+    """Connections that others made to this node. Above this number guests have to try again later."""
+    max_outbound: int = 512
     """Keys that this node dials at the same time."""
     endpoints: int = 8
     """Endpoints that are tried for one key. The rest are ignored."""
@@ -70,21 +70,22 @@ class Limits:
     guest_seconds: float = 60.0
     """A connection on which no member has sent a message is cut after this time."""
     silent: float = 5.0
-    """A connection on which nothing has arrived is cut after this time, or later on a slow line (`silence`)."""
-    silent_from_one: int = 256
+    """A connection on which nothing has arrived is cut after this time, or later on a slow line
+    (`first_message_timeout`)."""
+    max_silent_per_address: int = 256
     """Silent connections that one address may hold. Above this number its oldest is cut."""
-    hoard: int = 8 * 1024 * 1024
+    max_undelivered: int = 8 * 1024 * 1024
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
     handshake: float = 3.0
-    """Time for a handshake that this node begins. On a slow line it has more (`patience`)."""
+    """Time for a handshake that this node begins. On a slow line it has more (`handshake_timeout`)."""
     longest_handshake: float = 30.0
     """The most time that any handshake has, however slow the line seems to be."""
     heartbeat: float = 0.0
     """Time between two pings that libzmq sends on each connection. Each ping wakes both daemons. 0 means no pings."""
     heartbeat_timeout: float = 0.0
     keepalive: float = 120.0
-    """Time without any data after which the kernel sends a keepalive probe. The node that was dialled waits `SECOND`
-    times as long, because one of the two is enough."""
+    """Time without any data after which the kernel sends a keepalive probe. The node that was dialled waits
+    `INBOUND_KEEPALIVE_FACTOR` times as long, because one of the two is enough."""
     unacknowledged: float = 15.0
     """A connection is dead if the other host has not acknowledged sent data for this time. On a slow line it has
     longer."""
@@ -93,26 +94,26 @@ class Limits:
     more if its line is known to be slow."""
     answer: float = 5.0
     """Time in which an endpoint has to answer a hello before the next one is tried. On a slow line it has more
-    (`patience`)."""
+    (`handshake_timeout`)."""
     retry_first: float = 0.1
-    retry_most: float = 30.0
-    retry_most_heard: float = 5.0
+    retry_max: float = 30.0
+    retry_max_if_accepted: float = 5.0
     """The longest wait between attempts while the host accepts connections, because it may let this node in soon."""
     stable: float = 10.0
     """After a connection that lived this long, the waits between attempts start from the shortest again."""
     idle: float = 300.0
     """A dialled connection is closed if nothing went over it for this time. A key that cannot be reached is no longer
     dialled if nothing has asked for it for this time."""
-    deaf: float = 1.0
+    accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
-    def patience(self, line: RoundTrip, shaken: bool) -> float:
-        """seconds that a connection made by this node has until its handshake is over or, if it is `shaken`, until its
+    def handshake_timeout(self, line: RoundTrip, handshake_done: bool) -> float:
+        """seconds that a connection made by this node has until its handshake is over or, after that, until its
         hello is answered."""
-        least = self.answer if shaken else self.handshake
-        return max(least, min(self.longest_handshake, line.time_for(HANDSHAKE + shaken)))
+        least = self.answer if handshake_done else self.handshake
+        return max(least, min(self.longest_handshake, line.time_for(HANDSHAKE + handshake_done)))
 
-    def silence(self, line: RoundTrip) -> float:
+    def first_message_timeout(self, line: RoundTrip) -> float:
         """seconds that a connection made by others has until its first message."""
         return max(self.silent, min(self.longest_handshake, line.time_for(HANDSHAKE)))
 
@@ -122,9 +123,10 @@ class Limits:
         A quarter of the files stays free, because some more connections are accepted before the first are cut.
         """
         room = max(files - _OTHER_FILES, 64)
-        links = min(self.links, room // 2)
-        dialled = min(self.dialled, room // 4 // _FILES_OF_A_LINK)
-        return replace(self, links=links, guest_links=min(self.guest_links, links // 2), dialled=dialled)
+        inbound = min(self.max_inbound, room // 2)
+        outbound = min(self.max_outbound, room // 4 // _FILES_PER_OUTBOUND)
+        for_guests = min(self.max_inbound_for_guests, inbound // 2)
+        return replace(self, max_inbound=inbound, max_inbound_for_guests=for_guests, max_outbound=outbound)
 
 
 def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
@@ -133,7 +135,7 @@ def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
     socket.setsockopt(zmq.CURVE_SERVER, 1)
     socket.setsockopt(zmq.ZAP_DOMAIN, ZAP_DOMAIN)
     socket.setsockopt(zmq.ZAP_ENFORCE_DOMAIN, 1)
-    socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(SECOND * limits.keepalive))
+    socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(INBOUND_KEEPALIVE_FACTOR * limits.keepalive))
     return socket
 
 
@@ -154,20 +156,20 @@ def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
         (zmq.TOS, GOSSIP_DSCP << 2),
     ):
         socket.setsockopt(option, value)
-    pace_links(socket, limits)
+    set_keepalive(socket, limits)
     socket.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(curve))
     socket.setsockopt(zmq.CURVE_SECRETKEY, curve.reveal())
     return socket
 
 
-def pace_links(socket: zmq.Socket[bytes], limits: Limits) -> None:
+def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     """Set how often connections made from now on check that the other end is alive, and how long they wait for an
     answer."""
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(limits.unacknowledged / 2)))
     # This option also counts while a connection is being made, when nothing is known of the line yet.
-    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNKNOWN_LINE)))
+    socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
     socket.setsockopt(zmq.HEARTBEAT_IVL, milliseconds(limits.heartbeat))
     socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, milliseconds(limits.heartbeat_timeout))
     socket.setsockopt(zmq.HEARTBEAT_TTL, milliseconds(limits.heartbeat_timeout))
@@ -202,7 +204,7 @@ class RouterInbox:
         self.socket = socket
         self._ahead: tuple[zmq.Frame, list[bytes]] | None = None
 
-    def waits(self) -> bool:
+    def has_message(self) -> bool:
         """Whether there is a message."""
         if self._ahead is None:
             self._ahead = self.take()
@@ -226,10 +228,10 @@ class RouterInbox:
 
 
 @dataclass(frozen=True, slots=True)
-class Happening:
+class MonitorEvent:
     """One event of a socket monitor."""
 
-    event: int
+    kind: int
     value: int
     """A descriptor, an errno or a status, as `zmq_socket_monitor` says for the event."""
     endpoint: str
@@ -252,11 +254,11 @@ def open_monitor(
     return monitor
 
 
-def happenings(monitor: zmq.Socket[bytes], most: int) -> Iterator[Happening]:
+def monitor_events(monitor: zmq.Socket[bytes], most: int) -> Iterator[MonitorEvent]:
     """The events that are waiting, at most `most` of them."""
     for _ in range(most):
         if not readable(monitor):
             return
         head, endpoint = monitor.recv_multipart(zmq.NOBLOCK)
         event, value = struct.unpack("=HI", head)
-        yield Happening(event, value, endpoint.decode("ascii", "replace"))
+        yield MonitorEvent(event, value, endpoint.decode("ascii", "replace"))

@@ -22,13 +22,13 @@ from smeg.wire import Word
 
 NUMBER = 4
 KEY = 16
-MOST_MESHES = 32
+MAX_BEATS = 32
 """heartbeats in one datagram."""
 _HEAD = struct.Struct(f">{NUMBER}sI")
 _TAG = 8
 _NAME = 4
 _BEAT = BEAT_BYTES - 1
-LARGEST = _HEAD.size + _TAG + MOST_MESHES * (_NAME + _BEAT)
+LARGEST = _HEAD.size + _TAG + MAX_BEATS * (_NAME + _BEAT)
 """bytes."""
 
 

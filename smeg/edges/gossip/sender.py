@@ -13,7 +13,7 @@ import zmq
 
 from smeg.edges.gossip.budget import Budget
 from smeg.edges.gossip.frames import kind_of, pack
-from smeg.edges.gossip.links import Links
+from smeg.edges.gossip.links import Dialler
 from smeg.edges.gossip.routers import Limits
 from smeg.errors import RemoteError
 
@@ -23,9 +23,9 @@ _MORE_FOLLOWS = zmq.NOBLOCK | zmq.SNDMORE
 class Sender:
     """`bound` is the socket that others connect to. Counts go to `counts`; times are monotonic seconds."""
 
-    def __init__(self, bound: zmq.Socket[bytes], links: Links, limits: Limits, counts: Counter[str]) -> None:
+    def __init__(self, bound: zmq.Socket[bytes], dialler: Dialler, limits: Limits, counts: Counter[str]) -> None:
         self._bound = bound
-        self._links = links
+        self._dialler = dialler
         self._limits = limits
         self._counts = counts
         self._inbound: OrderedDict[bytes, bytes] = OrderedDict()
@@ -36,7 +36,7 @@ class Sender:
 
     def reaches(self, curve: bytes) -> bool:
         """Whether there is a connection to this key."""
-        return curve in self._inbound or self._links.link(curve) is not None
+        return curve in self._inbound or self._dialler.routing_id(curve) is not None
 
     def remember(self, curve: bytes, routing_id: bytes) -> None:
         """Send to this key over this connection from now on. It is the newest that its holder made."""
@@ -44,17 +44,13 @@ class Sender:
             return
         self._inbound[curve] = routing_id
         self._inbound.move_to_end(curve)
-        if len(self._inbound) > self._limits.links:
+        if len(self._inbound) > self._limits.max_inbound:
             self._inbound.popitem(last=False)
 
     def forget(self, curve: bytes, routing_id: bytes) -> None:
         """This connection has ended."""
         if self._inbound.get(curve) == routing_id:
             del self._inbound[curve]
-
-    def deny(self, curve: bytes) -> None:
-        """Send nothing more to this key over a connection that its holder made."""
-        self._inbound.pop(curve, None)
 
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes, now: float) -> int:
         """Hand the same message to the connections that reach these keys. Returns how many took it."""
@@ -84,9 +80,9 @@ class Sender:
         """Returns the reason why a message was not handed over, or an empty string."""
         if not self._budget.take(curve, parts[1], size, now):
             return "receiver-rate"
-        if (link := self._links.link(curve)) is not None:
-            self._links.used(link, now)
-            return _put(self._links.socket, link, parts)
+        if (routing_id := self._dialler.routing_id(curve)) is not None:
+            self._dialler.used(routing_id, now)
+            return _put(self._dialler.socket, routing_id, parts)
         routing_id = self._inbound.get(curve)
         if routing_id is None:
             return "no-connection"

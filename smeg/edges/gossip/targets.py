@@ -1,4 +1,4 @@
-"""The keys that are dialled, and the attempts to reach them. `links` works on these values."""
+"""The keys that are dialled, and the attempts to reach them. The `Dialler` works on these values."""
 
 from __future__ import annotations
 
@@ -18,41 +18,40 @@ RETRIED_WITHIN = 0.02
 class Attempt:
     """One `connect`, until it fails or its connection is closed. Times are monotonic seconds."""
 
-    link: bytes
-    """The routing id that this node gave to the connection."""
+    routing_id: bytes
     endpoint: Endpoint
     address: str
-    since: float
-    patience: float = 0.0
+    started_at: float
+    connect_timeout: float = 0.0
     """seconds in which the host has to answer at all."""
-    aside: bool = False
+    out_of_turn: bool = False
     """Whether the attempt was made out of turn. Then it changes neither the order of the endpoints nor the waits."""
     begun: bool = False
-    ended: float | None = None
+    failed_at: float | None = None
     """When the attempt failed before there was a connection. It was refused, unless libzmq reports that it retries."""
     descriptor: int | None = None
-    connected: float = 0.0
+    connected_at: float = 0.0
     line: RoundTrip = UNKNOWN
     """The round-trip time, measured when the connection was made."""
-    shaken: bool = False
-    answered: float | None = None
-    used: float = 0.0
+    handshake_done: bool = False
+    answered_at: float | None = None
+    used_at: float = 0.0
 
-    def due(self, limits: Limits) -> float:
+    def deadline(self, limits: Limits) -> float:
         """When to give the attempt up or, if it was answered, to close the connection as idle."""
-        if self.answered is not None:
-            return self.used + limits.idle
-        if self.ended is not None:
-            return self.ended + RETRIED_WITHIN
+        if self.answered_at is not None:
+            return self.used_at + limits.idle
+        if self.failed_at is not None:
+            return self.failed_at + RETRIED_WITHIN
         if self.descriptor is None:
-            return self.since + self.patience
-        return self.connected + limits.patience(self.line, self.shaken)
+            return self.started_at + self.connect_timeout
+        return self.connected_at + limits.handshake_timeout(self.line, self.handshake_done)
 
-    def silence(self) -> Reason:
-        """The reason to report if nothing more was heard."""
+    def timeout_reason(self) -> Reason:
+        """The reason to report if the attempt times out."""
         if self.descriptor is None:
             return Reason.UNREACHABLE
-        return Reason.NO_ANSWER if self.shaken else Reason.PUT_OFF
+        return Reason.NO_ANSWER if self.handshake_done else Reason.HANDSHAKE_TIMEOUT
 
 
 @dataclass(slots=True)
@@ -61,14 +60,14 @@ class Target:
 
     curve: bytes
     endpoints: tuple[Endpoint, ...]
-    again: float
+    retry_at: float
     """When the next attempt may start."""
-    wanted: float
+    wanted_at: float
     """When a connection to this key was last asked for."""
     attempt: Attempt | None = None
     position: int = 0
     failures: int = 0
-    heard: bool = False
+    was_accepted: bool = False
     """Whether a host has accepted a connection in this round of endpoints."""
     line: RoundTrip = UNKNOWN
     """The round-trip time of the last connection."""
@@ -77,24 +76,24 @@ class Target:
     def next_endpoint(self) -> Endpoint:
         return self.endpoints[self.position % len(self.endpoints)]
 
-    def patience(self, limits: Limits) -> float:
+    def connect_timeout(self, limits: Limits) -> float:
         """seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
         line may be slow."""
         tried_all = self.failures >= len(self.endpoints)
         return max(limits.connect * (2 if tried_all else 1), self.line.time_for(1))
 
-    def due(self, limits: Limits) -> float:
-        """When `links` has to do something about this target."""
+    def deadline(self, limits: Limits) -> float:
+        """When the `Dialler` has to do something about this target."""
         if self.attempt is not None:
-            return self.attempt.due(limits)
-        return min(self.again, self.wanted + limits.idle)
+            return self.attempt.deadline(limits)
+        return min(self.retry_at, self.wanted_at + limits.idle)
 
-    def answered(self, attempt: Attempt, now: float) -> None:
-        """The holder of the key has answered this attempt. From now on it is the turn of the endpoint where it
-        answered."""
-        attempt.answered = attempt.used = now
-        if attempt.aside and attempt.endpoint in self.endpoints:
-            attempt.aside = False
+    def mark_answered(self, attempt: Attempt, now: float) -> None:
+        """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
+        it answered."""
+        attempt.answered_at = attempt.used_at = now
+        if attempt.out_of_turn and attempt.endpoint in self.endpoints:
+            attempt.out_of_turn = False
             self.position = self.endpoints.index(attempt.endpoint)
 
 

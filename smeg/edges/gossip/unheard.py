@@ -7,11 +7,11 @@ its own, and a node that has just connected from elsewhere has time to send some
 from __future__ import annotations
 
 
-class Unheard:
-    """Connections are named by their descriptors. `most` is the number that one address may hold."""
+class SilentConnections:
+    """Connections are named by their descriptors. `max_per_source` is the number that one address may hold."""
 
-    def __init__(self, most: int) -> None:
-        self._most = most
+    def __init__(self, max_per_source: int) -> None:
+        self._max_per_source = max_per_source
         self._sources: dict[int, str] = {}
         self._by_source: dict[str, dict[int, None]] = {}
         """The connections of each address, the oldest first."""
@@ -34,9 +34,9 @@ class Unheard:
     def surplus(self, source: str) -> int | None:
         """The connection to end if this address holds too many."""
         known = self._by_source.get(source, {})
-        return next(iter(known)) if len(known) > self._most else None
+        return next(iter(known)) if len(known) > self._max_per_source else None
 
-    def oldest_of_most(self) -> tuple[int, str]:
+    def oldest_of_busiest(self) -> tuple[int, str]:
         """The connection to end if there are too many in total, and its source address. There has to be at least
         one."""
         source = max(self._by_source, key=lambda each: len(self._by_source[each]))

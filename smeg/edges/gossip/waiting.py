@@ -15,7 +15,7 @@ import zmq
 from smeg.edges.gossip.routers import RouterInbox, readable
 
 
-class Waiting:
+class SocketPoller:
     """For the sockets of one thread. Nothing else may poll them."""
 
     def __init__(self, monitors: Iterable[zmq.Socket[bytes]], inboxes: Iterable[RouterInbox]) -> None:
@@ -56,7 +56,7 @@ class Waiting:
 
     def _has_more(self, socket: zmq.Socket[bytes]) -> bool:
         inbox = self._inboxes.get(socket)
-        return inbox.waits() if inbox is not None else readable(socket)
+        return inbox.has_message() if inbox is not None else readable(socket)
 
     def close(self) -> None:
         """Call this before the sockets are closed. May be called again."""

@@ -1,8 +1,8 @@
 """Limits how much data may be on its way over a connection that gossip needs too, so that it hardly delays gossip.
 
 The receiver acknowledges messages by their numbers. More may be sent as long as the oldest message without an
-acknowledgement is younger than the round-trip time plus `DELAY`. So a queue, wherever it is, delays gossip by at most
-`DELAY`.
+acknowledgement is younger than the round-trip time plus `MAX_DELAY`. So a queue, wherever it is, delays gossip by at
+most `MAX_DELAY`.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from collections import deque
 from dataclasses import dataclass
 from math import inf
 
-ALWAYS = 32 * 1024
+MIN_WINDOW = 32 * 1024
 """bytes that may be on their way, however long that takes."""
-DELAY = 0.1
+MAX_DELAY = 0.1
 """seconds by which gossip may be delayed."""
-LOST = 3.0
+ACK_TIMEOUT = 3.0
 """seconds after which no acknowledgement is expected any more, because the connection has ended or was made anew."""
-FORGET = 10.0
+RTT_PERIOD = 10.0
 """seconds after which the shortest round-trip time is measured anew, because the path may have changed."""
 _NUMBERS = 2**32
 
@@ -33,7 +33,7 @@ class Window:
     """The window of one connection in one direction. Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self._waiting: deque[_Sent] = deque()
+        self._unacknowledged: deque[_Sent] = deque()
         self._bytes = 0
         self._number = 0
         self._shortest = (inf, inf)
@@ -42,11 +42,11 @@ class Window:
 
     def is_open(self, now: float) -> bool:
         """Whether more may be sent."""
-        while self._waiting and now - self._waiting[0].at >= LOST:
-            self._bytes -= self._waiting.popleft().size
+        while self._unacknowledged and now - self._unacknowledged[0].at >= ACK_TIMEOUT:
+            self._bytes -= self._unacknowledged.popleft().size
         shortest = min(self._shortest)
-        patience = DELAY + (shortest if shortest < inf else 0.0)
-        return self._bytes < ALWAYS or now - self._waiting[0].at < patience
+        max_age = MAX_DELAY + (shortest if shortest < inf else 0.0)
+        return self._bytes < MIN_WINDOW or now - self._unacknowledged[0].at < max_age
 
     def next_number(self) -> int:
         return (self._number + 1) % _NUMBERS
@@ -54,17 +54,17 @@ class Window:
     def sent(self, size: int, now: float) -> None:
         """This many bytes were sent under the next number."""
         self._number = self.next_number()
-        self._waiting.append(_Sent(self._number, size, now))
+        self._unacknowledged.append(_Sent(self._number, size, now))
         self._bytes += size
 
     def taken(self, number: int, now: float) -> None:
         """The message with this number has arrived, and so have all before it."""
-        if not any(sent.number == number for sent in self._waiting):
+        if not any(sent.number == number for sent in self._unacknowledged):
             return
-        if now - self._since >= FORGET:
+        if now - self._since >= RTT_PERIOD:
             self._shortest, self._since = (inf, self._shortest[0]), now
-        while self._waiting:
-            sent = self._waiting.popleft()
+        while self._unacknowledged:
+            sent = self._unacknowledged.popleft()
             self._bytes -= sent.size
             if sent.number == number:
                 self._shortest = (min(self._shortest[0], now - sent.at), self._shortest[1])

@@ -22,7 +22,7 @@ ENDPOINT = "inproc://zeromq.zap.01"
 VERSION = b"1.0"
 
 
-class Verdict(Enum):
+class ZapStatus(Enum):
     """A ZAP status. After LATER, the client's handshake times out and it tries again. After DENY, libzmq never tries
     again."""
 
@@ -32,41 +32,37 @@ class Verdict(Enum):
     BROKEN = b"500"
 
 
-Decide = Callable[[bytes, float], Verdict]
+Decide = Callable[[bytes, float], ZapStatus]
 """Takes a CURVE public key (32 bytes) and the time (monotonic seconds)."""
 
 
-class Door:
-    """The policy. Evicted keys are never let in, and members only while there is room. Guests are let in at a limited
-    rate, and only while there is much room."""
+class AccessPolicy:
+    """Members are let in while there is room. Guests are let in at a limited rate, and only while there is much
+    room. An evicted node is a guest like any other key."""
 
     def __init__(self, guests: Allowance, room: int, guest_room: int) -> None:
         self.members: Container[bytes] = frozenset()
-        self.evicted: frozenset[bytes] = frozenset()
-        self.guests_welcome = True
-        self.crowd = 0
+        self.active_connections = 0
         """The number of connections on which something has arrived. The owner keeps it up to date."""
         self._guests = guests
         self._room = room
         self._guest_room = guest_room
 
-    def decide(self, curve: bytes, now: float) -> Verdict:
-        if curve in self.evicted:
-            return Verdict.DENY
+    def decide(self, curve: bytes, now: float) -> ZapStatus:
         if curve in self.members:
-            return Verdict.ALLOW if self.crowd <= self._room else Verdict.LATER
-        if self.guests_welcome and self.crowd <= self._guest_room and self._guests.take(now):
-            return Verdict.ALLOW
-        return Verdict.LATER
+            return ZapStatus.ALLOW if self.active_connections <= self._room else ZapStatus.LATER
+        if self.active_connections <= self._guest_room and self._guests.take(now):
+            return ZapStatus.ALLOW
+        return ZapStatus.LATER
 
 
-def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) -> tuple[Verdict, list[bytes]]:
+def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) -> tuple[ZapStatus, list[bytes]]:
     """Returns the verdict on a request, and the frames of the reply. They are empty if no reply is possible. Never
     raises.
 
     Every message of the connection will carry the client's key, in hexadecimal, as its User-Id.
     """
-    verdict, curve = Verdict.DENY, b""
+    verdict, curve = ZapStatus.DENY, b""
     match request:
         case [version, ticket, wanted, _address, _routing_id, b"CURVE", key] if (
             version == VERSION and wanted == domain and len(key) == KEY_BYTES
@@ -76,12 +72,12 @@ def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) 
                 verdict = decide(curve, now)
             except Exception:
                 # Only this handshake is denied and counted. The next one may well work.
-                verdict = Verdict.BROKEN
+                verdict = ZapStatus.BROKEN
         case [_, ticket, *_]:
             pass
         case _:
-            return Verdict.DENY, []
-    user = curve.hex().encode() if verdict is Verdict.ALLOW else b""
+            return ZapStatus.DENY, []
+    user = curve.hex().encode() if verdict is ZapStatus.ALLOW else b""
     return verdict, [VERSION, ticket, verdict.value, verdict.name.encode(), user, b""]
 
 
@@ -93,7 +89,7 @@ class ZapHandler:
         self.socket.linger = 0
         self.socket.bind(ENDPOINT)
         self.inbox = RouterInbox(self.socket)
-        self.counts: Counter[Verdict] = Counter()
+        self.counts: Counter[ZapStatus] = Counter()
         self._domain = domain
         self._decide = decide
 
