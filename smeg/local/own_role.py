@@ -15,10 +15,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.errors import RemoteError
 from smeg.local.dial_backs import DialBacks
-from smeg.local.dialability import Dialability
 from smeg.local.progress import Progress
 from smeg.local.publishing import Publishing
-from smeg.local.reachability import Reachability
+from smeg.local.reachability import Dialability, Reachability
 from smeg.local.settings import Wish
 from smeg.schedule import Schedule
 from smeg.wire import Word
