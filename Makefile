@@ -1,5 +1,5 @@
 # make demo [KEEP=1]   three nodes on this machine: a mesh is made, joined, damaged and mended
-# make test            everything that can be checked here in a quarter of an hour
+# make test            everything that can be checked here in about ten minutes
 # make test-long       what takes longer: installing, the Debian package, tunnels that are renewed, hosts that move
 # make check           style, types, and the quick tests of the folders in which something has changed
 # make lint            style, types and the directions of imports
@@ -22,8 +22,8 @@ DOCKER ?= docker
 IMAGE ?= smegmesh
 PREFIX ?= /opt/smegmesh
 BUILD ?= build
-# Many tests wait for daemons: one worker more than there are processors keeps these busy.
-WORKERS ?= $(shell echo $$(($$(nproc) < 5 ? $$(nproc) + 1 : 6)))
+# Tests of daemons wait for most of their time, so it takes three workers to keep one processor busy.
+WORKERS ?= $(shell echo $$(($$(nproc) < 4 ? 3 * $$(nproc) : 12)))
 PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
 bin := .venv/bin
@@ -71,12 +71,13 @@ has_venv = $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { $(call install
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
-.PHONY: demo test test-long check lint bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
+.PHONY: demo test test-long check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb wireguard-go python-packages demo-packages test-packages
 
 demo: .venv/installed | demo-packages
 	@KEEP='$(KEEP)' $(bin)/python -m scenarios.demo
 
-test: lint | test-packages
+test: .venv/installed-dev | test-packages
+	@$(MAKE) --no-print-directory --jobs=2 lint compiled-tests
 	$(bin)/python -m pytest -m 'not kernel and not long' $(PYTEST_FLAGS)
 
 test-long: .venv/installed-dev | test-packages
@@ -96,6 +97,10 @@ lint: .venv/installed-dev
 	$(bin)/ruff format --check --quiet
 	$(bin)/mypy
 	$(bin)/lint-imports
+
+# Otherwise each worker would compile all tests and sources for itself. Errors are shown when the tests run.
+compiled-tests: .venv/installed-dev
+	@$(bin)/python -m pytest --collect-only >/dev/null || true
 
 # QUICK=1 measures small meshes, ARGS='--part failures' a part of it.
 bench: .venv/installed-dev | demo-packages

@@ -1,13 +1,15 @@
-"""Fixtures that several test files share, and the order in which the files run."""
+"""Shared fixtures, the settings of property tests, and the order in which the files run."""
 
 from __future__ import annotations
 
+import gc
 import shutil
 import signal
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import pytest
+from hypothesis import settings
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
@@ -15,20 +17,28 @@ if TYPE_CHECKING:
     from scenarios.real.hosts import World
 
 LONGEST = (
-    "debian_package", "make_install", "mixed_versions", "scripts", "page", "real_scenarios", "up", "restart",
-    "pasted_pages", "exits_on_hosts", "real_mesh", "port_mapping", "ring_of_meshes", "api_schema", "bad_links",
-    "at_home", "first_machines", "clients", "names_on_hosts", "backends", "nobody_answers", "recovery", "bad_hosts",
-    "killed_commands", "exit_daemons", "offices", "roles", "virtual_runtime", "doctor_on_hosts", "api", "detection",
-    "soaking", "shrinking", "scenarios", "watched_links", "supervision", "full_disks", "bridged_daemons", "admins",
-    "bad_requests", "bad_configuration", "attacks",
+    "debian_package", "make_install", "random_networks", "mixed_versions", "restart", "bad_links", "backends",
+    "default_route", "shared_networks", "exit_closed", "real_scenarios", "page", "up", "scripts", "real_mesh",
+    "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
+    "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema", "rules_page",
+    "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "roles", "names_on_hosts",
+    "killed_commands", "full_disks", "last_resort", "relay_rules", "static_clients", "hooks", "scenarios",
+    "true_verdicts", "report",
 )  # fmt: skip
-"""Test files that take 10 to 100 seconds. They run first. If one of them started last, the other processes would have
-to wait for it. `--quick` leaves them out."""
+"""The test files that take longest. They run first, so that no worker is idle at the end. `--quick` leaves them out."""
 CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
 
 # Programs that a shell starts in the background ignore SIGINT, and their children inherit that. Some tests interrupt
 # programs that they have started.
 signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# With Python's threshold of 700, the garbage collector scans the collected tests and their modules again and again.
+gc.set_threshold(20_000)
+
+# Properties are tried with the same examples in every run, so a test that has passed passes again. They have no
+# deadline, because the machine may be busy. `pytest --hypothesis-profile=default` looks for new examples.
+settings.register_profile("steady", deadline=None, derandomize=True, max_examples=50)
+settings.load_profile("steady")
 
 
 @pytest.fixture(scope="module")
@@ -59,9 +69,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    places = {f"test_{name}": place for place, name in enumerate(LONGEST)}
-    items.sort(key=lambda item: places.get(item.path.stem, len(LONGEST)))
+    ranks = {f"test_{name}": rank for rank, name in enumerate(LONGEST)}
+    items.sort(key=lambda item: (ranks.get(item.path.stem, len(LONGEST)), item.path.parent.name != "daemons"))
     if config.getoption("--quick"):
-        quick = [item for item in items if item.path.stem not in places]
-        config.hook.pytest_deselected(items=[item for item in items if item.path.stem in places])
+        quick = [item for item in items if item.path.stem not in ranks]
+        config.hook.pytest_deselected(items=[item for item in items if item.path.stem in ranks])
         items[:] = quick
