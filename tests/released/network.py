@@ -20,6 +20,9 @@ from subprocess import CompletedProcess
 from typing import Any
 
 from scenarios.hosts import Host, Process, World
+from smeg.edges.control import call
+
+from smeg.errors import LocalError
 
 NAMES = ("one", "two", "three", "four", "five")
 KEYS: Mapping[str, Mapping[str, object]] = {
@@ -37,7 +40,7 @@ def until(what: str, holds: Callable[[], bool], seconds: float = 180.0) -> None:
     deadline = time.monotonic() + seconds * PATIENCE
     while not holds():
         assert time.monotonic() < deadline, f"not within {seconds * PATIENCE:g} s: {what}"
-        select.select([], [], [], 0.3)
+        select.select([], [], [], 0.2)
 
 
 def side_by_side(*work: Callable[[], object]) -> None:
@@ -65,7 +68,11 @@ class Node:
     def _answers(self) -> bool:
         assert self.daemon is not None
         assert self.daemon.running, (self.host.folder / "smeg-node.log").read_text()
-        return self.cli("list-meshes").returncode == 0
+        try:
+            self.call("list-meshes")
+        except LocalError:
+            return False
+        return True
 
     def stop(self) -> None:
         assert self.daemon is not None
@@ -81,8 +88,12 @@ class Node:
         assert done.returncode in (0, 3), f"{self.host.name}: {argv[0]}: {done.stderr}"
         return json.loads(done.stdout) if done.stdout else None
 
+    def call(self, command: str, **arguments: object) -> Any:
+        """Ask the daemon without `smeg-cli`. This is for polling, where a process for each question costs too much."""
+        return call(self.host.folder.parent / "smegmesh/control.sock", command, arguments, 60 * PATIENCE)
+
     def members(self, mesh: str) -> dict[str, dict[str, Any]]:
-        return {row["name"]: row for row in self.ask("members", mesh)["members"]}
+        return {row["name"]: row for row in self.call("members", mesh=mesh)["members"]}
 
     def join(self, mesh: str, admin: Node, *options: str) -> None:
         self.ask("join-mesh", "-", input=admin.ask("invite", mesh, *options)["token"])

@@ -25,7 +25,7 @@ SOURCES = Path(__file__).parents[2]
 OLD = {"one": 2, "two": 1, "four": 1, "five": 2}
 """The releases with which some hosts start: the founder of a mesh, a bridge, a client, and a host that is evicted. The
 others run today's version."""
-SPOKEN = {1: 1, 2: 5}
+PROTOCOLS = {1: 1, 2: 5}
 """The version of the gossip protocol in each release."""
 PROGRAMS = {"smeg-node": "actors.program", "smeg-cli": "smeg.cli.main"}
 
@@ -43,7 +43,7 @@ def install(release: int, folder: Path) -> None:
     subprocess.run(["tar", "-x", "-C", folder / "source"], input=archive.stdout, check=True)
     venv.create(folder, symlinks=True)
     (packages,) = folder.glob("lib/python*/site-packages")
-    shared = [place for place in sys.path if Path(place).name in ("site-packages", "dist-packages")]
+    shared = [entry for entry in sys.path if Path(entry).name in ("site-packages", "dist-packages")]
     (packages / "release.pth").write_text("\n".join([str(folder / "source"), *shared]) + "\n")
     for name, module in PROGRAMS.items():
         program = folder / "bin" / name
@@ -70,7 +70,9 @@ def nodes(releases: Environments) -> Iterator[Mapping[str, Node]]:
     """The hosts, after both meshes have been formed and have settled."""
     with make_world() as world:
         made = network.make(world, {name: releases[release] for name, release in OLD.items()})
-        side_by_side(*(node.start for node in made.values()))
+        # The first daemon of each release compiles its source, and the second one need not.
+        for names in (("one", "two", "three"), ("four", "five")):
+            side_by_side(*(made[name].start for name in names))
         network.play(made)
         yield made
 
@@ -113,25 +115,27 @@ def test_each_reaches_all_others(nodes: Mapping[str, Node]) -> None:
     all_ping(nodes)
 
 
-def test_each_is_told_which_gossip_the_others_speak(nodes: Mapping[str, Node]) -> None:
-    spoken = {name: row["protocol"] for name, row in nodes["three"].members("home").items()}
-    assert spoken == {name: SPOKEN[OLD[name]] if name in OLD else VERSION for name in spoken}
+def test_the_protocol_version_of_each_member_is_known(nodes: Mapping[str, Node]) -> None:
+    protocols = {name: row["protocol"] for name, row in nodes["three"].members("home").items()}
+    assert protocols == {name: PROTOCOLS[OLD[name]] if name in OLD else VERSION for name in protocols}
 
 
-def test_who_was_evicted_by_either_is_out(nodes: Mapping[str, Node]) -> None:
-    until("five has noticed", lambda: nodes["five"].ask("list-meshes")["meshes"] == [])
+def test_a_node_that_an_old_and_a_new_admin_evicted_is_in_no_mesh(nodes: Mapping[str, Node]) -> None:
+    until("five has noticed", lambda: nodes["five"].call("list-meshes")["meshes"] == [])
 
 
-def test_programs_of_all_ask_all_daemons(nodes: Mapping[str, Node], releases: Environments) -> None:
+def test_the_programs_of_each_version_can_ask_the_daemons_of_the_others(
+    nodes: Mapping[str, Node], releases: Environments
+) -> None:
     for name, env in (("one", None), ("two", None), ("three", releases[1]), ("three", releases[2])):
-        said = nodes[name].host.run(["smeg-cli", "members", "home"], env=env).stdout
-        assert "four" in said
+        printed = nodes[name].host.run(["smeg-cli", "members", "home"], env=env).stdout
+        assert "four" in printed
     for env in releases.values():
         python = [f"{env['PATH'].partition(':')[0]}/python", "-c", EXAMPLES[NEEDS_DAEMON]]
         assert nodes["three"].host.run(python).stdout.startswith("three is healthy")
 
 
-def test_either_goes_on_after_it_was_killed(nodes: Mapping[str, Node]) -> None:
+def test_an_old_and_a_new_daemon_come_back_after_a_kill(nodes: Mapping[str, Node]) -> None:
     before = identities(nodes["one"])
 
     def restart(node: Node) -> None:
@@ -145,7 +149,9 @@ def test_either_goes_on_after_it_was_killed(nodes: Mapping[str, Node]) -> None:
     all_ping(nodes)
 
 
-def test_an_upgrade_in_place_keeps_who_everybody_is(nodes: Mapping[str, Node], request: pytest.FixtureRequest) -> None:
+def test_an_upgrade_in_place_keeps_ids_addresses_and_aliases(
+    nodes: Mapping[str, Node], request: pytest.FixtureRequest
+) -> None:
     before = identities(nodes["three"])
     upgraded = request.getfixturevalue("upgraded")
 
@@ -157,7 +163,7 @@ def test_an_upgrade_in_place_keeps_who_everybody_is(nodes: Mapping[str, Node], r
     all_ping(upgraded)
 
 
-def test_commands_answer_all_that_they_answered(upgraded: Mapping[str, Node]) -> None:
+def test_commands_keep_their_exit_statuses_and_fields(upgraded: Mapping[str, Node]) -> None:
     # Some fields only exist after a key has been replaced.
     network.administer(upgraded)
     today = network.answers([upgraded["one"], upgraded["three"]], network.TOUR_2)
@@ -165,17 +171,17 @@ def test_commands_answer_all_that_they_answered(upgraded: Mapping[str, Node]) ->
         # Exit status 3 means that something is wrong at the moment. That can happen on a busy machine.
         assert today[command]["ends"] - {"3"} <= set(before["ends"]), command
         fields = today[command]["fields"]
-        for place, types in before["fields"].items():
-            inside, _, name = place.rpartition(".")
+        for field, types in before["fields"].items():
+            inside, _, name = field.rpartition(".")
             # The fields of list items cannot be compared if the list is empty or missing.
             if "dict" in fields.get(inside, ()) and not name.endswith("[]"):
-                assert place in fields, f"{command}: {place}"
-                assert not fields[place] - {"NoneType"} or fields[place] & set(types), f"{command}: {place}"
+                assert field in fields, f"{command}: {field}"
+                assert not fields[field] - {"NoneType"} or fields[field] & set(types), f"{command}: {field}"
 
 
-def test_hooks_are_told_what_they_were_told(upgraded: Mapping[str, Node]) -> None:
-    said = (upgraded["one"].host.folder / "hook").read_text().splitlines()
-    assert {line.partition("=")[0] for line in said} >= {name for kept in RELEASES.values() for name in kept["hook"]}
+def test_hooks_get_all_variables_of_the_releases(upgraded: Mapping[str, Node]) -> None:
+    lines = (upgraded["one"].host.folder / "hook").read_text().splitlines()
+    assert {line.partition("=")[0] for line in lines} >= {name for kept in RELEASES.values() for name in kept["hook"]}
 
 
 @pytest.mark.parametrize("release", COMMITS)
