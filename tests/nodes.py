@@ -6,6 +6,7 @@ import json
 import os
 import re
 import select
+import signal
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -28,12 +29,13 @@ BUSY = 3
 
 def wait_for(what: str, holds: Callable[[], bool], seconds: float) -> float:
     """Wait until `holds()` is true, and return how many seconds that took. The test fails if it takes longer than
-    `seconds`, multiplied by `PATIENCE` and `BUSY`."""
+    `seconds`, multiplied by `PATIENCE` and `BUSY`. The longer it takes, the less often it polls."""
     started, longest = time.monotonic(), seconds * PATIENCE * BUSY
     while not holds():
-        if time.monotonic() - started > longest:
+        waited = time.monotonic() - started
+        if waited > longest:
             pytest.fail(f"not within {longest:g} s: {what}")
-        select.select([], [], [], 0.05)
+        select.select([], [], [], min(0.05 + waited / 10, 0.25))
     return time.monotonic() - started
 
 
@@ -75,12 +77,24 @@ class Node:
         text = "".join(f"{key}: {json.dumps(value)}\n" for key, value in settings.items() if value is not None)
         (host.folder / "node.yaml").write_text(text)
         self.daemon: Process | None = None
+        self._log = host.folder / "smeg-node.log"
 
-    def start(self) -> None:
-        self.daemon = self.host.start(["smeg-node", "--config", "node.yaml"])
-        wait_for(f"{self.name} answers", self._answers, 30)
+    def start(self, *launcher: str) -> None:
+        """`launcher` is a command that runs the daemon, such as `env NAME=value`."""
+        self.daemon = self.host.start([*launcher, "smeg-node", "--config", "node.yaml"], log=self._log)
+        wait_for(f"{self.name} answers", self.answers, 30)
 
-    def _answers(self) -> bool:
+    def kill9(self) -> None:
+        assert self.daemon is not None
+        self.daemon.kill9()
+
+    def stop(self, number: signal.Signals = signal.SIGINT) -> None:
+        """End the daemon, and check its exit status. After SIGTERM its tunnels stay for a while."""
+        assert self.daemon is not None
+        os.kill(self.daemon.pid, number)
+        assert self.daemon.wait(25 * PATIENCE) == 0
+
+    def answers(self) -> bool:
         assert self.daemon is not None
         assert self.daemon.running, f"the daemon of {self.name} ended:\n{self.log()}"
         try:
@@ -90,7 +104,7 @@ class Node:
         return True
 
     def log(self) -> str:
-        return (self.host.folder / "smeg-node.log").read_text()
+        return self._log.read_text()
 
     def cli(self, *argv: str, check: bool = True, input: str | None = None) -> Any:
         timeout = 40 * PATIENCE
@@ -156,6 +170,12 @@ def form_mesh(nodes: list[Node], mesh: str) -> None:
     token = first.call("invite", mesh=mesh, uses=max(1, len(others)))["token"]
     for node in others:
         node.call("join-mesh", token=token)
+
+
+def wait_until_all_alive(nodes: list[Node], mesh: str) -> None:
+    """Wait until each of these nodes knows exactly these members, and all of them as alive."""
+    alive = {node.name: "alive" for node in nodes}
+    wait_for("all are alive", lambda: all(node.states(mesh) == alive for node in nodes), 20)
 
 
 def left_over(node: Node) -> list[str]:

@@ -3,6 +3,8 @@ uses the key to make a new admin."""
 
 from __future__ import annotations
 
+import signal
+
 import pytest
 
 from smeg.errors import LocalError
@@ -41,8 +43,7 @@ def test_the_root_key_leaves_its_node_and_makes_an_admin_elsewhere() -> None:
         assert one.call("invite", mesh="home")["token"], "an admin needs no root key"
 
         # The machine of the only admin is lost.
-        assert one.daemon is not None
-        one.daemon.kill9()
+        one.kill9()
         (two.host.folder / "home.root").write_bytes(exported)
         two.ask("root", "use", "home.root", *PASSPHRASE, input="correct horse\n")
         two.ask("admin", "add", "home", "two")
@@ -50,9 +51,7 @@ def test_the_root_key_leaves_its_node_and_makes_an_admin_elsewhere() -> None:
         wait_for("two is an admin", lambda: admins(two) == ["one", "two"], 20)
         two.ask("evict", "home", "one")
         wait_for("one is none", lambda: admins(two) == ["two"], 20)
-        assert two.daemon is not None
-        two.daemon.terminate()
-        two.daemon.wait(30)
+        two.stop(signal.SIGTERM)
         two.start()
         wait_for("its mesh works", lambda: two.call("list-meshes")["meshes"][0]["state"] == "active", 20)
         assert admins(two) == ["two"]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import signal
 
 from tests.nodes import Node, make_world, wait_for
 
@@ -28,9 +29,7 @@ def test_a_lost_disk_is_restored_from_a_backup() -> None:
         )
         assert refused.returncode == 1
         assert "already uses" in refused.stderr
-        assert node.daemon is not None
-        node.daemon.terminate()
-        node.daemon.wait(30)
+        node.stop(signal.SIGTERM)
         assert b"printer" not in (host.folder / "home.backup").read_bytes()
         shutil.rmtree(host.folder / "state")
         # It is restored on a machine with another name.

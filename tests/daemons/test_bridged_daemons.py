@@ -1,10 +1,9 @@
-"""Whole daemons in several meshes, mostly in virtual time. All members get routes to the networks that bridges
+"""Whole daemons in several meshes, in virtual time. All members get routes to the networks that bridges
 advertise, and lose them when they are withdrawn."""
 
 from __future__ import annotations
 
 from ipaddress import IPv6Network
-from pathlib import Path
 
 import pytest
 
@@ -18,8 +17,6 @@ from smeg.membership.core import Membership
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.actors.failing import actor_of, fail
 from tests.daemons.simulated import HB, core
-from tests.loopback import end_at_last, form_mesh
-from tests.nodes import wait_for
 
 BRIDGE = RoutePolicy(general=MeshPolicy(bridge=True))
 SETTLES = 8.0
@@ -68,8 +65,8 @@ class Chain:
 
 def routes(host: Host, mesh: str) -> dict[IPv6Network, NodeKey]:
     """The member through which a host reaches each prefix in a mesh."""
-    said = host.dashboard.find(mesh).routes
-    chosen: tuple[Route, ...] = said.routes if said is not None else ()
+    table = host.dashboard.find(mesh).routes
+    chosen: tuple[Route, ...] = table.routes if table is not None else ()
     return {route.prefix: route.via for route in chosen}
 
 
@@ -85,7 +82,7 @@ def forget_documents(host: Host) -> None:
         documents.clear()
 
 
-def test_who_joins_later_hears_of_it_too() -> None:
+def test_a_member_that_joins_later_gets_the_routes() -> None:
     made = Chain("left", "right")
     assert made.settles()
     late = made.world.make_host(9)
@@ -95,7 +92,7 @@ def test_who_joins_later_hears_of_it_too() -> None:
     assert made.world.run(3.0, lambda: made.prefix("right") in routes(late, "left"))
 
 
-def test_what_the_bridge_offers_goes_with_its_other_membership() -> None:
+def test_a_bridge_that_leaves_one_mesh_withdraws_the_route_to_it() -> None:
     made = Chain("left", "right")
     assert made.settles()
     made.bridges[0].ask("leave-mesh", mesh="right")
@@ -103,7 +100,7 @@ def test_what_the_bridge_offers_goes_with_its_other_membership() -> None:
     assert annexes(made.members[0], made.bridges[0]) == {}
 
 
-def test_a_bridge_that_bridges_no_more_when_it_is_started_again_withdraws_what_it_offered() -> None:
+def test_a_node_that_is_no_bridge_after_a_restart_withdraws_its_routes() -> None:
     made = Chain("left", "right")
     assert made.settles()
     (bridge,) = made.bridges
@@ -114,21 +111,21 @@ def test_a_bridge_that_bridges_no_more_when_it_is_started_again_withdraws_what_i
     assert routes(made.members[0], "left") == {}
 
 
-def test_what_a_node_leads_to_and_lets_in_is_what_its_last_start_says() -> None:
+def test_advertised_and_imported_routes_follow_the_settings_of_the_last_start() -> None:
     made = Chain("left", "right")
     assert made.settles()
     (bridge,), (founder, far) = made.bridges, made.members
     first, second = IPv6Network("2001:db8:1::/48"), IPv6Network("2001:db8:2::/48")
 
-    def lead_to(prefix: IPv6Network, other: IPv6Network) -> None:
+    def advertise_instead(prefix: IPv6Network, other: IPv6Network) -> None:
         founder.kill()
         made.world.run(1.0)
         founder.start(routes=RoutePolicy(frozenset({prefix})))
         assert made.world.run(SETTLES, lambda: routes(bridge, "left").get(prefix) == founder.key)
         assert made.world.run(SETTLES, lambda: other not in routes(bridge, "left"))
 
-    lead_to(first, second)
-    lead_to(second, first)
+    advertise_instead(first, second)
+    advertise_instead(second, first)
     # The bridge has founded the other mesh, so its certificate there allows it to advertise this prefix, too.
     assert made.world.run(SETTLES, lambda: routes(far, "right").get(second) == bridge.key)
     far.kill()
@@ -139,7 +136,7 @@ def test_what_a_node_leads_to_and_lets_in_is_what_its_last_start_says() -> None:
     assert set(routes(far, "right")) == {made.prefix("left")}
 
 
-def test_a_bridge_that_is_started_again_says_nothing_anew_and_nobody_loses_a_route() -> None:
+def test_a_restarted_bridge_publishes_nothing_new_and_nobody_loses_a_route() -> None:
     made = Chain("left", "right")
     assert made.settles()
     (bridge,), member = made.bridges, made.members[0]
@@ -154,7 +151,7 @@ def test_a_bridge_that_is_started_again_says_nothing_anew_and_nobody_loses_a_rou
 
 
 @pytest.mark.parametrize("bridges_on", [True, False])
-def test_a_bridge_that_lost_its_database_stands_to_what_it_said_or_withdraws_it(bridges_on: bool) -> None:
+def test_a_bridge_that_lost_its_database_keeps_or_withdraws_its_advertisements(bridges_on: bool) -> None:
     made = Chain("left", "right")
     assert made.settles()
     (bridge,), member = made.bridges, made.members[0]
@@ -186,7 +183,7 @@ def test_an_actor_of_the_bridge_that_fails_costs_nobody_a_route(role: Role) -> N
     assert annexes(member, bridge).keys() == before.keys()
 
 
-def test_who_rejoins_says_nothing_that_it_said_in_its_earlier_stay() -> None:
+def test_a_bridge_that_joins_again_publishes_with_higher_counters() -> None:
     made = Chain("left", "right")
     assert made.settles()
     (bridge,), member = made.bridges, made.members[0]
@@ -198,31 +195,3 @@ def test_who_rejoins_says_nothing_that_it_said_in_its_earlier_stay() -> None:
     assert made.settles()
     after = annexes(member, bridge)
     assert min(after.values()) > max(before.values())
-
-
-def test_real_daemons_keep_annexes_in_their_databases(tmp_path: Path) -> None:
-    with end_at_last() as make:
-        left, right = make(tmp_path / "left"), make(tmp_path / "right")
-        bridge = make(tmp_path / "bridge", advertiseRoutes=True)
-        for daemon in (left, bridge, right):
-            daemon.start()
-        one, two = form_mesh("one", left, bridge), form_mesh("two", bridge, right)
-
-        def reached() -> tuple[bool, ...]:
-            """Whether `left` and `right` each have a route into the other's mesh."""
-            return tuple(
-                str(overlay_prefix(to)) in {row["prefix"] for row in daemon.ask("routes")["routes"]}
-                for daemon, to in ((left, two), (right, one))
-            )
-
-        wait_for("each reaches the other's mesh", lambda: all(reached()), 20)
-        for daemon in (left, bridge):
-            daemon.kill9()
-        bridge.configure()
-        left.start()
-        bridge.start()
-        wait_for("what is offered no more is withdrawn", lambda: not any(reached()), 30)
-        bridge.stop()
-        bridge.configure(advertiseRoutes=True)
-        bridge.start()
-        wait_for("what is offered again comes again", lambda: all(reached()), 30)

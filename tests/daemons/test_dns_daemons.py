@@ -2,54 +2,53 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import socket
+from collections.abc import Iterator
 from pathlib import Path
 
 import dns.resolver
 import dns.reversename
 import pytest
 
-from tests.loopback import Daemon, end_at_last, form_mesh
-from tests.nodes import wait_for
+from tests.loopback import Daemon, end_at_last, form_mesh, fresh_address
+from tests.nodes import all_at_once, wait_for
 
-Make = Callable[..., Daemon]
 MESH = "home"
+DNS_PORT = 21753
+"""Below the ports that the kernel gives to sockets of its own accord."""
 
 
 @pytest.fixture(scope="module")
-def daemons() -> Iterator[Make]:
-    with end_at_last() as made:
+def occupant() -> Iterator[socket.socket]:
+    """Another program's socket, on the port that the DNS server is to use."""
+    with socket.socket(type=socket.SOCK_DGRAM) as made:
+        made.bind((fresh_address(), DNS_PORT))
         yield made
 
 
 @pytest.fixture(scope="module")
-def nodes(daemons: Make, tmp_path_factory: pytest.TempPathFactory) -> list[Daemon]:
+def nodes(occupant: socket.socket, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
     """Two daemons, of which the first has a DNS server."""
-    folder = tmp_path_factory.mktemp("d")
-    made = [
-        daemons(folder / "one", dnsAddress=["::1", "127.0.0.1"], dnsPort=0),
-        daemons(folder / "two"),
-    ]
-    for node in made:
-        node.start()
-    form_mesh(MESH, *made)
-    wait_for("all know all", lambda: all(len(node.members(MESH)) == 2 for node in made), 20)
+    folder, (address, port) = tmp_path_factory.mktemp("d"), occupant.getsockname()
+    with end_at_last() as make:
+        made = [make(folder / "one", dnsAddress=address, dnsPort=port), make(folder / "two")]
+        all_at_once(node.start for node in made)
+        form_mesh(MESH, *made)
+        wait_for("they know each other", lambda: all(len(node.members(MESH)) == 2 for node in made), 20)
+        yield made
+
+
+@pytest.fixture(scope="module")
+def resolver(nodes: list[Daemon], occupant: socket.socket) -> dns.resolver.Resolver:
+    """Asks the DNS server of the first daemon. That reports the occupied port, and takes it as soon as it is free."""
+    address, port = occupant.getsockname()
+    wait_for("the port is reported", lambda: nodes[0].problems() == ["dns-unusable"], 20)
+    occupant.close()
+    wait_for("the server has the port", lambda: nodes[0].problems() == [], 20)
+    assert nodes[0].ask("status")["names"]["served"] == [f"{address}:{port}"]
+    made = dns.resolver.Resolver(configure=False)
+    made.nameservers, made.port, made.lifetime = [address], port, 20.0
     return made
-
-
-def places(node: Daemon) -> list[tuple[str, int]]:
-    """The addresses and ports of the node's DNS server."""
-    served = [place.rpartition(":") for place in node.ask("status")["names"]["served"]]
-    return [(address.strip("[]"), int(port)) for address, _, port in served]
-
-
-def resolvers(node: Daemon) -> list[dns.resolver.Resolver]:
-    found = []
-    for address, port in places(node):
-        resolver = dns.resolver.Resolver(configure=False)
-        resolver.nameservers, resolver.port, resolver.lifetime = [address], port, 20.0
-        found.append(resolver)
-    return found
 
 
 def addresses(resolver: dns.resolver.Resolver, name: str) -> list[str]:
@@ -59,8 +58,10 @@ def addresses(resolver: dns.resolver.Resolver, name: str) -> list[str]:
         return []
 
 
-def test_a_device_without_a_daemon_is_found_by_its_name_while_it_is_let_in(nodes: list[Daemon], tmp_path: Path) -> None:
-    resolver, two = resolvers(nodes[0])[0], nodes[1]
+def test_a_device_without_a_daemon_is_found_by_its_name_until_it_is_deleted(
+    nodes: list[Daemon], resolver: dns.resolver.Resolver, tmp_path: Path
+) -> None:
+    two = nodes[1]
     made = two.does("export", MESH, "--static", "phone", "--output", str(tmp_path / "phone.conf"))
     for name in ("phone", "phone.two"):
         full = f"{name}.{MESH}.smeg"
@@ -71,8 +72,10 @@ def test_a_device_without_a_daemon_is_found_by_its_name_while_it_is_let_in(nodes
     wait_for("it is gone", lambda: addresses(resolver, f"phone.{MESH}.smeg") == [], 20)
 
 
-def test_what_another_node_says_of_itself_is_answered_within_seconds(nodes: list[Daemon]) -> None:
-    resolver, two = resolvers(nodes[0])[0], nodes[1]
+def test_the_alias_and_the_services_of_another_node_are_answered(
+    nodes: list[Daemon], resolver: dns.resolver.Resolver
+) -> None:
+    two = nodes[1]
     with pytest.raises(dns.resolver.NXDOMAIN):
         resolver.resolve(f"www.{MESH}.smeg", "AAAA")
     two.does("put-alias", MESH, "www")
@@ -89,17 +92,3 @@ def test_what_another_node_says_of_itself_is_answered_within_seconds(nodes: list
         resolver.resolve(f"www.{MESH}.smeg", "A")
     two.does("put-alias", MESH, "")
     wait_for("the alias is gone", lambda: addresses(resolver, f"www.{MESH}.smeg") == [], 20)
-
-
-def test_an_address_that_is_taken_is_a_problem_and_no_obstacle(
-    nodes: list[Daemon], daemons: Make, tmp_path_factory: pytest.TempPathFactory
-) -> None:
-    address, port = places(nodes[0])[0]
-    late = daemons(tmp_path_factory.mktemp("d") / "late", dnsAddress=address, dnsPort=port)
-    late.start()
-    form_mesh("late", late)
-    wait_for("it says so", lambda: late.problems() == ["dns-unusable"], 20)
-    assert nodes[0].stop() == 0
-    wait_for("it takes over", lambda: late.problems() == [] and places(late) == [(address, port)], 20)
-    assert addresses(resolvers(late)[0], "late.late.smeg") == [late.meshes()["late"]["address"]]
-    nodes[0].start()

@@ -127,7 +127,5 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         (hint,) = [row["hint"] for row in said["checks"] if row["check"] == "firewall" and row["state"] == "wrong"]
         peer.host.run(["sh", "-ec", hint.split("`")[1]], env=SYSTEM)
         assert asked(peer.host, "--list-ports") == "51800/tcp 51820/udp"
-        assert peer.daemon is not None
-        peer.daemon.interrupt()
-        assert peer.daemon.wait(25) == 0
+        peer.stop()
         assert asked(peer.host, "--policy=smegmesh", "--list-rich-rules") == ""

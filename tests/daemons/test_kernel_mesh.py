@@ -37,8 +37,7 @@ def test_three_hosts_on_the_kernel_backend() -> None:
             assert allowed == {peer["public_key"]: ", ".join(peer["allowed_ips"]) for peer in plan["peers"]}
 
         victim, other = nodes[1], nodes[0]
-        assert victim.daemon is not None
-        victim.daemon.kill9()
+        victim.kill9()
         wait_for("it is known to be down", lambda: other.states(MESH)[victim.name] == "daemon-down", 10)
         assert other.pings(addresses[victim.name]), "the kernel's tunnel outlives the daemon"
         victim.start()
@@ -50,7 +49,5 @@ def test_three_hosts_on_the_kernel_backend() -> None:
         assert nodes[2].interfaces() == []
         wait_for("the leaver is forgotten", lambda: keys["k3"] not in other.wireguard_peers(), 5)
         for node in nodes:
-            assert node.daemon is not None
-            node.daemon.interrupt()
-            assert node.daemon.wait(60) == 0
+            node.stop()
             assert left_over(node) == []

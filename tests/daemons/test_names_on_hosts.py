@@ -7,6 +7,7 @@ import json
 import os
 import re
 import shutil
+import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -16,7 +17,7 @@ import pytest
 
 from scenarios.real.hosts import Host, Process, World
 from tests.daemons.fresh import fresh
-from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for
+from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for, wait_until_all_alive
 
 MESH = "home"
 PAGE = (Path(__file__).parents[2] / "docs" / "dns.md").read_text()
@@ -41,8 +42,7 @@ def nodes(world: World) -> list[Node]:
     made[1] = Node(made[1].host, backend, dnsAddress="::1", dnsZone="internal")
     all_at_once(node.start for node in made)
     form_mesh(made, MESH)
-    for node in made:
-        wait_for(f"{node.name} knows all", lambda node=node: list(node.states(MESH).values()) == ["alive"] * 3, 20)  # type: ignore[misc]
+    wait_until_all_alive(made, MESH)
     made[2].ask("put-alias", MESH, "web")
     made[2].ask("set-service", MESH, "http", "--port", "8080", "--text", "path=/")
     for node in made:
@@ -222,16 +222,12 @@ def test_up_leaves_the_hosts_file_alone_where_resolved_is_asked(world: World) ->
     assert host.run(["cat", "/etc/hosts"]).stdout == before
 
 
-def test_who_is_not_in_the_mesh_gets_no_answer_from_a_node_that_serves_its_address_there(
-    world: World, nodes: list[Node]
-) -> None:
+def test_a_server_on_a_mesh_address_answers_members_and_nobody_else(world: World, nodes: list[Node]) -> None:
     node, member = nodes[2], nodes[0]
     address = node.address(MESH)
-    assert node.daemon is not None
     configuration = node.host.folder / "node.yaml"
     configuration.write_text(configuration.read_text().replace('"::1"', f'["::1", "{address}"]'))
-    node.daemon.terminate()
-    node.daemon.wait(30 * PATIENCE)
+    node.stop(signal.SIGTERM)
     node.start()
     port = ["-p", "51753"]
     asked = [*port, "AAAA", f"web.{MESH}.smeg"]

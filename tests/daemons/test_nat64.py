@@ -36,20 +36,7 @@ class Translator:
         self._running: list[Process] = []
         router.run(["ip", "link", "add", "eth1", "type", "veth", "peer", "name", "inside", "netns", "1"])
         for argv in (
-            [
-                "ip",
-                "link",
-                "add",
-                "lan",
-                "type",
-                "bridge",
-                "stp_state",
-                "0",
-                "forward_delay",
-                "0",
-                "mcast_snooping",
-                "0",
-            ],
+            ["ip", "link", "add", "lan", "type", "bridge", "mcast_snooping", "0"],
             ["ip", "link", "set", "lan", "up"],
             ["ip", "link", "set", "inside", "master", "lan", "up"],
             ["ip", "link", "set", host.link, "master", "lan"],

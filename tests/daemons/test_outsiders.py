@@ -50,13 +50,11 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
         assert "nft is not installed" in said["notes"][0]["message"]
         a.host.run(["nft", "flush", "ruleset"])
         wait_for("it is guarded again", lambda: len(tables()) == 2, SOON)
-        assert a.daemon is not None
-        a.daemon.kill9()
+        a.kill9()
         assert not reads(neighbour, own["red"], neighbour.address(6))
         a.start()
         wait_for("as before", only_members_and_the_office_read_it, 30)
         a.call("leave-mesh", mesh="red")
         wait_for("one is left", lambda: tables() == ["table ip6 smeg-blue"], SOON)
-        a.daemon.interrupt()
-        assert a.daemon.wait(25) == 0
+        a.stop()
         assert (tables(), left_over(a)) == ([], [])

@@ -56,8 +56,7 @@ def test_what_a_filter_drops_passes_again_whoever_makes_it_anew_and_nothing_stay
         wait_for("it has a rule for each direction", lambda: {*ours()} == rules and len(ours()) == 4, SOON)
         wait_for("no problem is left", lambda: problems() == [], SOON)
 
-        assert peer.daemon is not None
-        peer.daemon.kill9()
+        peer.kill9()
         assert len(ours()) == 4
         peer.start()
         wait_for("they ping each other after a crash", lambda: x.pings(address), 30)
@@ -74,6 +73,5 @@ def test_what_a_filter_drops_passes_again_whoever_makes_it_anew_and_nothing_stay
         peer.call("reload")
         wait_for("they ping each other again", lambda: x.pings(address), SOON)
 
-        peer.daemon.interrupt()
-        assert peer.daemon.wait(25) == 0
+        peer.stop()
         assert ours() == []

@@ -69,7 +69,5 @@ def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(spoken: str) -> 
         wait_for("the peer reaches both there", lambda: all(peer.pings(node.address(MESH)) for node in inner), 40)
 
         for node in inner:
-            assert node.daemon is not None
-            node.daemon.interrupt()
-            node.daemon.wait(30)
+            node.stop()
         assert not router.opened()

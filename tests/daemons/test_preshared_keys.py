@@ -67,8 +67,7 @@ def test_both_have_the_same_key_and_another_after_the_daemons_have_restarted(nod
     wait_for("members says so", lambda: one.members(MESH)["two"]["preshared_key"] == "agreed", 20)
     assert "preshared key" in one.cli("why", "two").stdout
     for node in nodes:
-        assert node.daemon is not None
-        node.daemon.kill9()
+        node.kill9()
         node.start()
     # After a restart the daemons do not know how old their key is, so they agree on a new one.
     wait_for("both have another key", lambda: common_key(nodes, first) is not None, SOON)
@@ -88,8 +87,7 @@ def test_a_host_that_has_lost_the_key_is_reached_again_and_gets_another(nodes: l
     wait_for("both have one key", lambda: common_key(nodes) is not None, SOON)
     before, address = key_of(one), two.address(MESH)
     (interface,) = two.interfaces()
-    assert two.daemon is not None
-    two.daemon.kill9()
+    two.kill9()
     two.host.run(["ip", "link", "delete", interface])
     two.start()
     print("reached after", wait_for("they ping each other", lambda: one.pings(address), 30))

@@ -109,8 +109,7 @@ def test_watch_reports_a_killed_daemon_which_comes_back_as_the_same_member(nodes
         kinds = ("daemon-down", "pruned", "back")
         return [event["kind"] for event in events if event["name"] == victim.name and event["kind"] in kinds]
 
-    assert victim.daemon is not None
-    victim.daemon.kill9()
+    victim.kill9()
     wait_for("its end is reported", lambda: reported()[-1:] == ["pruned"], 30)
     victim.start()
     wait_for("its return is reported", lambda: reported()[-2:] == ["pruned", "back"], 30)

@@ -3,14 +3,13 @@ tests use real WireGuard."""
 
 from __future__ import annotations
 
-import os
 import re
 import signal
 
 import pytest
 
 from scenarios.real.hosts import World
-from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for
+from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for, wait_until_all_alive
 
 MESH = "paris"
 GRACE = 60.0 * PATIENCE
@@ -26,8 +25,7 @@ def nodes(world: World) -> list[Node]:
     made = [Node(world.host(f"n{number}"), backend, restartGrace=GRACE) for number in range(1, 4)]
     all_at_once(node.start for node in made)
     form_mesh(made, MESH)
-    for node in made:
-        wait_for(f"{node.name} knows all", lambda node=node: list(node.states(MESH).values()) == ["alive"] * 3, 10)  # type: ignore[misc]
+    wait_until_all_alive(made, MESH)
     return made
 
 
@@ -44,7 +42,7 @@ class Pings:
         """The sequence numbers of the answered pings, in the order of the answers."""
         return [int(number) for number in re.findall(r"icmp_seq=(\d+) ttl=", self.process.log.read_text())]
 
-    def go_on(self, count: int = 10) -> None:
+    def wait_for_answers(self, count: int = 10) -> None:
         """Wait until `count` more pings have been answered."""
         before = len(self.answered)
         wait_for("pings are answered", lambda: len(self.answered) >= before + count, 20)
@@ -56,6 +54,18 @@ class Pings:
         return self.answered
 
 
+def check_few_lost(streams: list[Pings], more: int) -> None:
+    """Wait for so many more answers, stop the pings, and check that no stream has lost more than `FEW`."""
+    for stream in streams:
+        stream.wait_for_answers(more)
+    for answered in [stream.end() for stream in streams]:
+        assert answered[-1] - len(answered) <= FEW
+
+
+def wait_for_state(observers: list[Node], member: Node, state: str) -> None:
+    wait_for(f"{member.name} is {state}", lambda: all(one.states(MESH)[member.name] == state for one in observers), 20)
+
+
 def received(node: Node) -> dict[str, int]:
     """The bytes that the node's interface has received from each peer. If a peer is removed and set again, its count
     begins at 0."""
@@ -63,7 +73,7 @@ def received(node: Node) -> dict[str, int]:
     return {fields[1]: int(fields[2]) for row in rows if len(fields := row.split("\t")) == 4}
 
 
-def verdicts(node: Node, since: int) -> list[str]:
+def liveness_lines(node: Node, since: int) -> list[str]:
     """The lines about liveness in the node's log, from the character `since` on."""
     return [line for line in node.log()[since:].splitlines() if "liveness" in line]
 
@@ -74,31 +84,25 @@ def test_a_killed_daemon_that_is_back_within_its_grace_costs_no_ping_and_no_tunn
     key = victim.members(MESH)[victim.name]["wireguard"]
     streams = [Pings(nodes[0], victim.address(MESH)), Pings(victim, nodes[0].address(MESH))]
     for stream in streams:
-        stream.go_on()
+        stream.wait_for_answers()
     before = {node.name: received(node) for node in nodes}
     logged = {node.name: len(node.log()) for node in nodes}
-    assert victim.daemon is not None
-    victim.daemon.kill9()
-    for node in others:
-        wait_for("it is known to be down", lambda node=node: node.states(MESH)[victim.name] == "daemon-down", 10)  # type: ignore[misc]
+    victim.kill9()
+    wait_for_state(others, victim, "daemon-down")
     for stream in streams:
-        stream.go_on()
+        stream.wait_for_answers()
     victim.start()
-    for node in nodes:
-        wait_for("it is back", lambda node=node: node.states(MESH)[victim.name] == "alive", 15)  # type: ignore[misc]
-    for stream in streams:
-        stream.go_on(20)
-    for answered in [stream.end() for stream in streams]:
-        assert answered[-1] - len(answered) <= FEW
+    wait_for_state(nodes, victim, "alive")
+    check_few_lost(streams, 20)
     for node in nodes:
         after = received(node)
         assert after.keys() == before[node.name].keys()
         assert all(after[peer] >= count for peer, count in before[node.name].items())
     for node in others:
         assert key in before[node.name]
-        said = verdicts(node, logged[node.name])
-        assert said
-        assert all("pruned=0" in line for line in said), said
+        lines = liveness_lines(node, logged[node.name])
+        assert lines
+        assert all("pruned=0" in line for line in lines), lines
 
 
 @pytest.fixture(scope="module")
@@ -106,69 +110,53 @@ def client(world: World, nodes: list[Node]) -> Node:
     client = Node(world.host("client"), world.wireguard(), role="client")
     client.start()
     client.call("join-mesh", token=nodes[0].call("invite", mesh=MESH)["token"])
-    for node in (client, *nodes):
-        wait_for("it is known", lambda node=node: list(node.states(MESH).values()) == ["alive"] * 4, 20)  # type: ignore[misc]
+    wait_until_all_alive([client, *nodes], MESH)
     return client
 
 
-def moved(nodes: list[Node], client: Node) -> list[Pings]:
+def direct_pings(nodes: list[Node], client: Node) -> list[Pings]:
     """Pings from each node to the client, which begin when all of them have a direct tunnel with it."""
     first = [Pings(node, client.address(MESH)) for node in nodes]
-    for node in nodes:
-        wait_for("they are direct", lambda node=node: node.members(MESH)[client.name]["path"] == "direct", 40)  # type: ignore[misc]
+    wait_for("they are direct", lambda: all(node.members(MESH)[client.name]["path"] == "direct" for node in nodes), 40)
     for stream in first:
         stream.end()
     streams = [Pings(node, client.address(MESH)) for node in nodes]
     for stream in streams:
-        stream.go_on()
+        stream.wait_for_answers()
     return streams
-
-
-def back(nodes: list[Node], restarted: Node, streams: list[Pings]) -> None:
-    """Check that the restarted node is alive again, and that no more than `FEW` pings of each stream were lost."""
-    for node in nodes:
-        wait_for("it is back", lambda node=node: node.states(MESH)[restarted.name] == "alive", 15)  # type: ignore[misc]
-    for stream in streams:
-        stream.go_on(30)
-    for answered in [stream.end() for stream in streams]:
-        assert answered[-1] - len(answered) <= FEW
 
 
 def test_a_client_loses_no_ping_while_it_is_upgraded(nodes: list[Node], client: Node) -> None:
     """An upgrade ends the daemon with SIGUSR1, and starts the next one later."""
-    streams = moved(nodes, client)
-    assert client.daemon is not None
-    os.kill(client.daemon.pid, signal.SIGUSR1)
-    assert client.daemon.wait(25) == 0
-    for node in nodes:
-        wait_for("it is known to be down", lambda node=node: node.states(MESH)[client.name] == "daemon-down", 20)  # type: ignore[misc]
+    streams = direct_pings(nodes, client)
+    client.stop(signal.SIGUSR1)
+    wait_for_state(nodes, client, "daemon-down")
     for stream in streams:
-        stream.go_on(20)
+        stream.wait_for_answers(20)
     client.start()
-    back(nodes, client, streams)
+    wait_for_state(nodes, client, "alive")
+    check_few_lost(streams, 30)
 
 
 def test_a_peer_that_is_ended_and_started_again_loses_no_ping(nodes: list[Node], client: Node) -> None:
     peer, others = nodes[1], [nodes[0], nodes[2], client]
-    streams = moved(others, peer)
-    assert peer.daemon is not None
-    peer.daemon.terminate()
-    assert peer.daemon.wait(25) == 0
+    streams = direct_pings(others, peer)
+    peer.stop(signal.SIGTERM)
     peer.start()
-    back(others, peer, streams)
+    wait_for_state(others, peer, "alive")
+    check_few_lost(streams, 30)
 
 
 def test_reading_the_configuration_again_costs_no_ping(nodes: list[Node]) -> None:
     one, two, _ = nodes
     stream = Pings(one, two.address(MESH))
-    stream.go_on()
+    stream.wait_for_answers()
     for node in (one, two):
         path = node.host.folder / "node.yaml"
         path.write_text(path.read_text() + "mtu: 1380\nadvertiseRoutes: true\nmetricsListen: 0\nweight: 3\n")
         assert node.ask("reload")["changed"] == ["advertiseRoutes", "metricsListen", "mtu", "weight"]
-        stream.go_on(15)
-    answered = stream.end()
-    assert answered[-1] - len(answered) <= FEW
+        stream.wait_for_answers(15)
+    check_few_lost([stream], 0)
     for node in (one, two):
         assert "mtu 1380" in node.host.run(["ip", "link", "show", node.interfaces()[0]]).stdout
 
@@ -177,20 +165,16 @@ def test_a_node_with_a_new_key_loses_no_ping_at_either_address_though_its_daemon
     admin, one, other = nodes
     old = admin.address(MESH)
     streams = [Pings(one, old)]
-    streams[0].go_on()
+    streams[0].wait_for_answers()
     done = admin.ask("rotate-key", MESH, "--overlap", "1h")
     new = done["address"]
     assert (done["former"], done["silent"]) == (old, [])
     assert admin.address(MESH) == new != old
     streams.append(Pings(other, new))
-    streams[1].go_on()
+    streams[1].wait_for_answers()
 
-    assert admin.daemon is not None
-    admin.daemon.kill9()
+    admin.kill9()
     admin.start()
     wait_for("it is back", lambda: admin.address(MESH) == new, 20)
-    for stream in streams:
-        stream.go_on()
-    for answered in [stream.end() for stream in streams]:
-        assert answered[-1] - len(answered) <= FEW
+    check_few_lost(streams, 10)
     assert len(admin.interfaces()) == 2

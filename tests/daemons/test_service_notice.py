@@ -37,9 +37,7 @@ def test_a_daemon_says_that_it_is_ready_when_its_addresses_can_be_bound(world: W
     for mesh in ("home", "office"):
         node.call("new-mesh", name=mesh)
     addresses = [node.address(mesh) for mesh in ("home", "office")]
-    assert node.daemon is not None
-    node.daemon.interrupt()
-    assert node.daemon.wait(30) == 0
+    node.stop()
     assert node.interfaces() == []
     done = node.host.run([sys.executable, "-c", MANAGER, *addresses], timeout=60 * PATIENCE)
     assert done.stdout.split() == ["READY=1", "STOPPING=1"]

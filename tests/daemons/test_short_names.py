@@ -9,7 +9,7 @@ import pytest
 
 from smeg.edges.system.short_names import search_domains
 from tests.daemons.fresh import fresh
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 DNSMASQ = """no-resolv
@@ -22,7 +22,7 @@ local=/#/
 """
 
 
-def test_what_a_short_name_meant_it_goes_on_to_mean_also_with_another_search_domain() -> None:
+def test_a_short_name_of_another_host_keeps_its_meaning_also_when_the_search_domain_changes() -> None:
     if shutil.which("dnsmasq") is None:
         pytest.skip("there is no dnsmasq here")
     with make_world() as world:
@@ -36,21 +36,22 @@ def test_what_a_short_name_meant_it_goes_on_to_mean_also_with_another_search_dom
         search("one.example")
         host.start(["dnsmasq", "--keep-in-foreground", "--conf-file=dnsmasq.conf", "--log-facility=-"])
         one = Node(host, "dry-run", hostsFile="/etc/hosts")
-        others = [Node(world.host(name), "dry-run") for name in ("mail", "db", "nas")]
-        for node in (one, *others):
-            node.start()
-        form_mesh([one, *others], MESH)
-        members = {name: row["address"] for name, row in one.members(MESH).items()}
+        db = Node(world.host("db"), "dry-run")
+        all_at_once(node.start for node in (one, db))
+        form_mesh([one, db], MESH)
+        db.call("put-alias", mesh=MESH, alias="mail")
+        one.call("put-alias", mesh=MESH, alias="nas")
+        members = {"mail": db.address(MESH), "db": db.address(MESH), "nas": one.address(MESH)}
 
-        def leads(*names: str) -> list[str]:
-            said = (host.run(["getent", "ahosts", name], check=False).stdout for name in names)
-            return [lines.partition(" ")[0] for lines in said]
+        def resolve(*names: str) -> list[str]:
+            outputs = (host.run(["getent", "ahosts", name], check=False).stdout for name in names)
+            return [lines.partition(" ")[0] for lines in outputs]
 
         short = ("mail", "db", "nas")
-        wait_for("only db is in the mesh", lambda: leads(*short) == ["2001:db8::1", members["db"], "192.0.2.3"], 20)
+        wait_for("only db is in the mesh", lambda: resolve(*short) == ["2001:db8::1", members["db"], "192.0.2.3"], 20)
         search("two.example")
-        wait_for("only mail is in the mesh", lambda: leads(*short) == [members["mail"], "192.0.2.2", "192.0.2.3"], 20)
-        assert leads(*(f"{name}.{MESH}.smeg" for name in members)) == list(members.values())
+        wait_for("only mail is in the mesh", lambda: resolve(*short) == [members["mail"], "192.0.2.2", "192.0.2.3"], 20)
+        assert resolve(*(f"{name}.{MESH}.smeg" for name in members)) == list(members.values())
 
 
 @pytest.mark.parametrize(

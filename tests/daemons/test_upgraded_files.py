@@ -3,7 +3,12 @@ it may need."""
 
 from __future__ import annotations
 
+import signal
+
+import pytest
+
 from scenarios.real.hosts import World
+from smeg.errors import LocalError
 from tests.nodes import Node, form_mesh, wait_for
 
 LATER = """
@@ -21,15 +26,15 @@ postUp: /bin/true
 def test_a_running_daemon_loads_no_module(world: World) -> None:
     one, two = (Node(world.host(name), world.wireguard()) for name in ("one", "two"))
     two.start()
-    one.daemon = one.host.start(["smeg-node", "--config", "node.yaml"], env={"PYTHONVERBOSE": "1"})
-    wait_for("it answers", lambda: one.cli("status", check=False).returncode in (0, 3), 60)
+    one.start("env", "PYTHONVERBOSE=1")
     begun = len(one.log())
     form_mesh([one, two], "home")
     wait_for("they talk", lambda: one.pings(two.address("home")), 20)
     file = one.host.folder / "node.yaml"
     right = file.read_text() + LATER
     file.write_text(f"{right}rolle: peer\n")
-    assert one.cli("reload", check=False).returncode == 1
+    with pytest.raises(LocalError, match="rolle"):
+        one.call("reload")
     file.write_text(right)
     one.call("reload")
     one.call("new-mesh", name="Zürich")
@@ -38,8 +43,7 @@ def test_a_running_daemon_loads_no_module(world: World) -> None:
     one.ask("rotate-key", "home")
     one.ask("evict", "home", "two")
     one.call("leave-mesh", mesh="home")
-    one.daemon.terminate()
-    assert one.daemon.wait(30) == 0
+    one.stop(signal.SIGTERM)
     assert "reloaded" in one.log()
     assert [line for line in one.log()[begun:].splitlines() if line.startswith("import ")] == []
 

@@ -36,6 +36,7 @@ def host() -> Iterator[Host]:
 def test_a_daemon_goes_on_when_its_terminal_closes(host: Host) -> None:
     node = Node(host, "auto")
     terminal = host.converse([sys.executable, "-c", ON_A_TERMINAL])
+    wait_for("it has its socket", (host.folder.parent / "smegmesh/control.sock").exists, 30)
     wait_for("it answers", lambda: node.cli("status", check=False).returncode == 0, 30)
     terminal.communicate()
     node.call("new-mesh", name="home")

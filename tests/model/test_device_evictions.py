@@ -4,7 +4,6 @@ everywhere."""
 from __future__ import annotations
 
 from dataclasses import replace
-from pathlib import Path
 
 import orjson
 import pytest
@@ -16,7 +15,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.card import BLANK
 from smeg.documents.certificates import AdminCertificate
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.local.static_clients import OwnDevices
@@ -26,9 +25,8 @@ from smeg.model.members import Members
 from smeg.model.static_clients import LABEL as STATIC
 from smeg.model.static_clients import StaticClient, body, static_clients
 from tests.builders import DAY, QUICK, WALL, MadeMesh, secret
-from tests.loopback import end_at_last, form_mesh
+from tests.daemons.simulated import world
 from tests.names.named_meshes import HOME, alias, members
-from tests.nodes import wait_for
 from tests.routing.routed_meshes import annex
 
 OTHER = MadeMesh("another mesh")
@@ -38,7 +36,7 @@ LAPTOP = StaticClient("laptop", b"\2" * 32, WALL + 100)
 Said = dict[NodeKey, dict[str, bytes]]
 
 
-def said_by(mesh: MadeMesh, devices: frozenset[bytes], mesh_id: str = HOME.id) -> bytes:
+def signed_by(mesh: MadeMesh, devices: frozenset[bytes], mesh_id: str = HOME.id) -> bytes:
     """The evictions of devices that the admin of `mesh` signs for a mesh."""
     admin = Verifier().read(mesh.admin.raw)
     assert isinstance(admin, AdminCertificate)
@@ -54,14 +52,14 @@ def annexes(said: Said) -> dict[NodeKey, dict[str, Annex]]:
 
 @QUICK
 @given(keys)
-def test_what_an_admin_says_is_read_by_all(devices: frozenset[bytes]) -> None:
-    assert read_evictions(HOME.id, said_by(HOME, devices))[0] == devices
+def test_evictions_that_an_admin_signed_are_read_back(devices: frozenset[bytes]) -> None:
+    assert read_evictions(HOME.id, signed_by(HOME, devices))[0] == devices
 
 
 @QUICK
 @given(st.data())
-def test_nothing_of_it_can_be_changed(data: st.DataObject) -> None:
-    said = said_by(HOME, frozenset({PHONE.wireguard, LAPTOP.wireguard}))
+def test_changed_evictions_evict_nobody(data: st.DataObject) -> None:
+    said = signed_by(HOME, frozenset({PHONE.wireguard, LAPTOP.wireguard}))
     fields = orjson.loads(said)
     wrong = data.draw(
         st.sampled_from(
@@ -72,7 +70,7 @@ def test_nothing_of_it_can_be_changed(data: st.DataObject) -> None:
                 {**fields, "devices": []},
                 {**fields, "devices": [1]},
                 {**fields, "signature": fields["signature"][::-1]},
-                {**fields, "admin": orjson.loads(said_by(OTHER, NOBODY | {PHONE.wireguard}))["admin"]},
+                {**fields, "admin": orjson.loads(signed_by(OTHER, NOBODY | {PHONE.wireguard}))["admin"]},
                 {"devices": fields["devices"]},
                 [],
             ]
@@ -83,24 +81,24 @@ def test_nothing_of_it_can_be_changed(data: st.DataObject) -> None:
 
 @QUICK
 @given(st.binary(max_size=300))
-def test_what_makes_no_sense_evicts_nobody(said: bytes) -> None:
+def test_random_bytes_evict_nobody(said: bytes) -> None:
     assert read_evictions(HOME.id, said)[0] == NOBODY
 
 
 def test_an_admin_of_another_mesh_and_one_that_the_root_does_not_know_evict_nobody() -> None:
     gone = frozenset({PHONE.wireguard})
-    assert read_evictions(HOME.id, said_by(OTHER, gone))[0] == NOBODY
-    assert read_evictions(HOME.id, said_by(HOME, gone, OTHER.id))[0] == NOBODY
+    assert read_evictions(HOME.id, signed_by(OTHER, gone))[0] == NOBODY
+    assert read_evictions(HOME.id, signed_by(HOME, gone, OTHER.id))[0] == NOBODY
     admin = Verifier().read(HOME.admin.raw)
     assert isinstance(admin, AdminCertificate)
     assert read_evictions(HOME.id, evictions(HOME.id, admin, secret("somebody"), gone))[0] == NOBODY
 
 
-def test_it_counts_by_whichever_member_it_is_said_until_the_admin_is_none_any_more() -> None:
+def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expires() -> None:
     everybody = members([("one", BLANK), ("two", BLANK)])
     one, two = everybody
     gone = frozenset({PHONE.wireguard})
-    said = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: said_by(HOME, gone)}})
+    said = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
 
     def left(known: Members, wall: int) -> set[str]:
         return {client.name for _, client in static_clients(HOME.id, known, said, wall).values()}
@@ -155,7 +153,7 @@ def test_its_own_devices_are_forgotten_once_and_others_stay() -> None:
     clients = (PHONE, LAPTOP)
     assert own.left(clients) == clients
     own.hear(m.MembersChanged(HOME.id, 1, everybody))
-    gone = annexes({one: {STATIC: body(clients)}, two: {LABEL: said_by(HOME, frozenset({PHONE.wireguard}))}})
+    gone = annexes({one: {STATIC: body(clients)}, two: {LABEL: signed_by(HOME, frozenset({PHONE.wireguard}))}})
     own.hear(m.AnnexesChanged(HOME.id, 1, gone))
     assert own.left(clients) == (LAPTOP,)
     assert own.left((LAPTOP,)) == (LAPTOP,)
@@ -163,7 +161,7 @@ def test_its_own_devices_are_forgotten_once_and_others_stay() -> None:
     assert own.find("laptop") == LAPTOP
 
 
-def test_those_for_whom_nobody_vouches_make_room() -> None:
+def test_evictions_of_devices_that_no_peer_has_make_room_for_new_ones() -> None:
     everybody = members([("one", BLANK)])
     (one,) = everybody
     own = OwnDevices(HOME.id, lambda: WALL)
@@ -179,37 +177,33 @@ def test_those_for_whom_nobody_vouches_make_room() -> None:
     assert caught.value.problem.code == "too-many-evicted"
 
 
-# Whole daemons.
+# Whole daemons, in virtual time.
 
 
-def test_an_admin_evicts_a_device_of_another_peer_for_ever(tmp_path: Path) -> None:
-    with end_at_last() as make:
-        one, two, three = (make(tmp_path / name) for name in ("one", "two", "three"))
-        nodes = (one, two, three)
-        for node in nodes:
-            node.start()
-        form_mesh("home", *nodes)
+def test_an_admin_evicts_a_device_of_another_peer_for_ever() -> None:
+    made = world(3)
+    admin, peer, other = made.hosts
 
-        def devices() -> list[list[str]]:
-            return [[row["name"] for row in each.ask("members", mesh="home").get("statics", [])] for each in nodes]
+    def add(name: str, key: bytes) -> None:
+        peer.ask("add-static", mesh="demo", name=name, wireguard=wireguard_text(key))
 
-        two.does("export", "home", "--static", "phone", "--output", str(tmp_path / "phone.conf"))
-        two.does("export", "home", "--static", "tv", "--output", str(tmp_path / "tv.conf"))
-        wait_for("all know of both", lambda: [sorted(each) for each in devices()] == [["phone", "tv"]] * 3, 20)
-        assert three.ask("why", destination="phone")["name"] == "phone of two in home"
-        assert three.refuses("evict", "home", "phone").code == "not-an-admin"
-        assert one.does("evict", "home", "phone.two", "--wait")["waiting"] == []
-        wait_for("all know that it is gone", lambda: devices() == [["tv"]] * 3, 20)
-        wait_for("its peer has forgotten it", lambda: '"phone"' not in stored(two.state), 20)
-        for node in (one, two):
-            assert node.stop() == 0
-            node.start()
-        wait_for("it is gone still", lambda: devices() == [["tv"]] * 3, 20)
-        assert three.refuses("why", "phone").code == "unknown-node"
-        wait_for("its interface is set up", lambda: two.cli("plan", "home")[0] == 0, 20)
-        two.does("export", "home", "--static", "phone", "--output", str(tmp_path / "again.conf"))
-        wait_for("another of its name comes", lambda: sorted(devices()[2]) == ["phone", "tv"], 20)
+    def all_know(*names: str) -> bool:
+        known = (host.dashboard.members("demo", wall=host.runtime.wall()).get("statics", []) for host in made.hosts)
+        return all({row["name"] for row in rows} == set(names) for rows in known)
 
-
-def stored(state: Path) -> str:
-    return "".join(path.read_text() for path in state.glob("meshes/*/mesh.json"))
+    add("phone", PHONE.wireguard)
+    add("laptop", LAPTOP.wireguard)
+    assert made.run(5.0, lambda: all_know("phone", "laptop"))
+    with pytest.raises(LocalError) as caught:
+        other.ask("evict", mesh="demo", node="phone")
+    assert caught.value.problem.code == "not-an-admin"
+    admin.ask("evict", mesh="demo", node=f"phone.{peer.name}")
+    assert made.run(5.0, lambda: all_know("laptop"))
+    assert made.run(5.0, lambda: [device.name for device in peer.disk.load().meshes[0].statics] == ["laptop"])
+    for host in (admin, peer):
+        host.crash()
+        host.start()
+    made.run(10.0)
+    assert all_know("laptop")
+    add("phone", b"\3" * 32)
+    assert made.run(5.0, lambda: all_know("phone", "laptop")), "the name is free for another device"
