@@ -15,11 +15,12 @@ from smeg.core import Message
 from smeg.edges.system.dialling import Dialling
 from smeg.edges.system.host_routes import reaches
 from smeg.model.device import MARK
-from smeg.routing.probing import EVERY, PATIENCE, OfferedNetworks, Probing
+from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
+from smeg.schedule import Schedule, act_until_settled
 
-LOOK_EVERY = 0.1
-"""seconds between two looks at a running attempt."""
-REST = 50.0
+POLL_EVERY = 0.1
+"""seconds between two polls of a running probe."""
+PAUSE_FACTOR = 50.0
 """The pause between two readings of the host's routes, as a multiple of the time that one takes. A router may have a
 million routes."""
 
@@ -36,40 +37,45 @@ class ProberActor(Actor):
         super().__init__(runtime)
         self._targets = targets
         self._probing = Probing()
-        self._attempt: Dialling | None = None
-        self._attempt_at: float | None = None
+        self._probe: Dialling | None = None
+        self._probe_at = 0.0 if targets else None
+        self._timeout_at = 0.0
         self._networks = frozenset(networks)
         self._offered = OfferedNetworks(self._networks)
-        self._look_at: float | None = None
+        self._check_at = 0.0 if self._networks else None
+        self._deadline: float | None = None
         self._version = 0
 
-    def begin(self, now: float) -> Iterable[Message]:
-        if self._targets:
-            self._start(now)
-        return self._look(now) if self._networks else []
-
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        if not isinstance(message, m.Tick):
-            return []
-        looked = self._look(now) if self._look_at is not None and now >= self._look_at else []
-        return [*looked, *self._go_on(now)]
+        return []
+
+    def settle(self, now: float) -> Iterable[Message]:
+        out, self._deadline = act_until_settled(self._act, now)
+        return out
 
     def next_deadline(self) -> float | None:
-        attempt = self._attempt_at
-        if self._attempt is not None and attempt is not None:
-            attempt = min(self.runtime.now() + LOOK_EVERY, attempt + PATIENCE)
-        elif attempt is not None:
-            attempt += EVERY
-        return min((at for at in (attempt, self._look_at) if at is not None), default=None)
+        return self._deadline
 
     def close(self) -> None:
-        if self._attempt is not None:
-            self._attempt.close()
+        if self._probe is not None:
+            self._probe.close()
 
-    def _look(self, now: float) -> Iterable[Message]:
+    def _act(self, schedule: Schedule) -> list[Message]:
+        now = schedule.now
+        out = self._check_routes(now) if schedule.is_due(self._check_at) else []
+        if self._probe is not None and (self._probe.poll() or schedule.is_due(self._timeout_at)):
+            out += self._end_probe(self._probe, now)
+        if self._probe is not None:
+            schedule.wake_at(now + POLL_EVERY)
+        elif schedule.is_due(self._probe_at):
+            self._probe = Dialling(self._targets, MARK)
+            self._probe_at, self._timeout_at = now + EVERY, now + TIMEOUT
+        return out
+
+    def _check_routes(self, now: float) -> list[Message]:
         """Check whether the host has routes to the networks."""
-        before, changed = self._offered.lost, self._offered.looked(reaches(self._networks), now)
-        self._look_at = now + max(EVERY, REST * (self.runtime.now() - now))
+        before, changed = self._offered.lost, self._offered.checked(reaches(self._networks), now)
+        self._check_at = now + max(EVERY, PAUSE_FACTOR * (self.runtime.now() - now))
         if not changed:
             return []
         self._version += 1
@@ -79,25 +85,10 @@ class ProberActor(Actor):
             self.runtime.log("warning" if lost else "info", "networks without a route", networks=without)
         return [m.NetworksLost(self._version, lost)]
 
-    def _start(self, now: float) -> None:
-        self._attempt_at = now
-        self._attempt = Dialling(self._targets, MARK)
-
-    def _go_on(self, now: float) -> Iterable[Message]:
-        """Start an attempt to reach the targets, or check whether the running one has ended."""
-        if self._attempt_at is None:
-            return []
-        if self._attempt is None:
-            if now >= self._attempt_at + EVERY:
-                self._start(now)
-        elif self._attempt.look() or now >= self._attempt_at + PATIENCE:
-            return self._end(self._attempt, now)
-        return []
-
-    def _end(self, attempt: Dialling, now: float) -> Iterable[Message]:
-        attempt.close()
-        self._attempt = None
-        if not self._probing.attempted(attempt.reached, now):
+    def _end_probe(self, probe: Dialling, now: float) -> list[Message]:
+        probe.close()
+        self._probe = None
+        if not self._probing.attempted(probe.reached, now):
             return []
         self._version += 1
         reached = self._probing.reached is True

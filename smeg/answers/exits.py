@@ -1,4 +1,4 @@
-"""The answer of `exits`: the members that offer the way to the internet, and what this node does with them."""
+"""The answer of `exits`: the members that offer to be an exit, and what this node does with them."""
 
 from __future__ import annotations
 

@@ -108,14 +108,14 @@ def _export_static(
         added, text = made_static(settings.ask, mesh, name, expires, dns, _zone() if dns else "")
         if write is not None:
             write(text)
-    said = {"name": added.get("name"), "address": added.get("address"), "expires": added.get("expires")}
+    device = {"name": added.get("name"), "address": added.get("address"), "expires": added.get("expires")}
     if write is not None:
         settings.show(
-            {**said, "file": str(output)},
+            {**device, "file": str(output)},
             lambda _: report("done", f"{name} is now in {mesh}; its configuration is in {output}"),
         )
     elif settings.machine is not None:
-        settings.write({**said, "configuration": text})
+        settings.write({**device, "configuration": text})
     elif draw is None:
         click.echo(text, nl=False)
     if draw is not None and settings.machine is None:

@@ -27,7 +27,7 @@ PUBLISH_TIMEOUT = 3.0
 @click.argument("net", type=network, metavar="NETWORK")
 @click.option("--as", "also_as", type=network, metavar="RANGE",
               help="Other addresses for the same machines, if NETWORK is also somewhere else.")  # fmt: skip
-@click.option("--site", type=name, help="A name for the place of the network. Default: the name of this node.")
+@click.option("--site", type=name, help="A name for the location of the network. Default: the name of this node.")
 @click.option("--translate/--no-translate", default=True,
               help="With --no-translate, machines there see the members' addresses, and need a route.")  # fmt: skip
 @shared_options
@@ -55,14 +55,16 @@ def share_network(
     meshes = found["meshes"]
     if not meshes:
         raise LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-    place = spelt(site or str(status["name"]))
-    twins = [row for row in found["shares"] if (row["network"], row["site"]) == (net, place) and row["node"] != own]
-    if twins and site is None:
-        message = f"another node called {place} already shares {net}"
-        hint = f"if it is the same network, add `--site {place}`; otherwise, choose another site"
+    site_label = spelt(site or str(status["name"]))
+    namesakes = [
+        row for row in found["shares"] if (row["network"], row["site"]) == (net, site_label) and row["node"] != own
+    ]
+    if namesakes and site is None:
+        message = f"another node called {site_label} already shares {net}"
+        hint = f"if it is the same network, add `--site {site_label}`; otherwise, choose another site"
         raise LocalError("site-unclear", message, hint)
     for row in found["shares"] if also_as else ():
-        if also_as in (row["network"], row["range"]) and (row["network"], row["site"]) != (net, place):
+        if also_as in (row["network"], row["range"]) and (row["network"], row["site"]) != (net, site_label):
             message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
     refused = [row for row in meshes if not row["may_share"] and not granted(ask, str(row["id"]), own, networks)]
@@ -70,7 +72,7 @@ def share_network(
         command = f"smeg-cli grant {refused[0]['name']} {own[:12]} {' '.join(f'--prefix {each}' for each in networks)}"
         hint = f"run `{command}` on an admin's machine, then this again"
         raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
-    ask("share", {"network": net, "site": place, "translated": translate, "range": also_as})
+    ask("share", {"network": net, "site": site_label, "translated": translate, "range": also_as})
     until = time.monotonic() + PUBLISH_TIMEOUT
     while True:
         rows = [row for row in ask("shares", {})["shares"] if (row["node"], row["network"]) == (own, net)]
@@ -172,12 +174,12 @@ def ipv4(settings: Settings, mesh: str, switch: str, net: str | None) -> None:
         raise click.UsageError("--range is for `on`")
     signed = switch_ipv4(settings.ask, mesh, switch == "on", net or "")
     if switch == "on":
-        said = f"all members get IPv4 addresses{f' in {signed}' if signed else ''}"
+        summary = f"all members get IPv4 addresses{f' in {signed}' if signed else ''}"
     elif signed:
-        said = "members have IPv4 addresses only while somebody needs them"
+        summary = "members have IPv4 addresses only while somebody needs them"
     else:
-        said = "this node no longer asks for IPv4"
-    settings.show({"ipv4": switch, "range": signed}, lambda _: report("done", said))
+        summary = "this node no longer asks for IPv4"
+    settings.show({"ipv4": switch, "range": signed}, lambda _: report("done", summary))
 
 
 def switch_ipv4(ask: Ask, mesh: str, on: bool, net: str = "") -> str:

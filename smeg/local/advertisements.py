@@ -47,11 +47,11 @@ class OwnAdvertisements:
         self._identity = identity
         self._own: OwnAnnexes | None = None
         self._advertisements: m.AdvertisementsChanged | None = None
-        self._said: Mapping[str, Annex] = {}
+        self._replicated: Mapping[str, Annex] = {}
         """This node's annexes in the replica, which the other members know, too."""
-        self._open = False
+        self._dirty = False
         """Whether anything has changed since the annexes were last compared with the offers."""
-        self._at = 0.0
+        self._publish_at = 0.0
         self._left_out = False
         """Whether there was no room for some offers at the last publication."""
         self._problems: list[Problem] = []
@@ -73,28 +73,28 @@ class OwnAdvertisements:
         """Start publishing after this node was admitted. `record` writes its record, and `known` are its annexes on
         disk."""
         self._own = OwnAnnexes(self._mesh, self._identity, record, known)
-        self._own.see(self._said.values())
+        self._own.see(self._replicated.values())
         self._evictions = self._evictions or self._own.body(EVICTED)
-        self._at = now if self._own.empty else now + AFTER_START
+        self._publish_at = now if self._own.empty else now + AFTER_START
 
     def hear(self, message: m.AdvertisementsChanged | m.AnnexesChanged, now: float) -> bool:
         """Return whether other members know newer annexes of this node than it does itself."""
         if isinstance(message, m.AdvertisementsChanged):
-            self._advertisements, self._open = message, True
+            self._advertisements, self._dirty = message, True
             return False
-        said = message.annexes.get(self._node, {})
-        if said is not self._said:
-            self._said = said
-            if self._own is not None and self._own.see(said.values()):
-                self._open = True
-                self._at = max(self._at, now + AFTER_SURPRISE)
+        annexes = message.annexes.get(self._node, {})
+        if annexes is not self._replicated:
+            self._replicated = annexes
+            if self._own is not None and self._own.see(annexes.values()):
+                self._dirty = True
+                self._publish_at = max(self._publish_at, now + AFTER_SURPRISE)
                 self._evictions = self._evictions or self._own.body(EVICTED)
                 return True
         return False
 
     def vouch(self, statics: tuple[StaticClient, ...]) -> None:
         """Publish that this node vouches for these devices without a daemon."""
-        self._open |= statics != self._statics
+        self._dirty |= statics != self._statics
         self._statics = statics
 
     @property
@@ -104,32 +104,32 @@ class OwnAdvertisements:
 
     def evict(self, evictions: bytes) -> None:
         """Set the body of the annex that evicts devices."""
-        self._open |= evictions != self._evictions
+        self._dirty |= evictions != self._evictions
         self._evictions = evictions
 
     def renew(self, certificates: bytes) -> None:
         """Set the body of the annex with new certificates for other members. Empty withdraws it."""
-        self._open |= certificates != self._renewed
+        self._dirty |= certificates != self._renewed
         self._renewed = certificates
 
     def plan(self, key: bytes) -> None:
         """Set the body of the annex that asks for a certificate with another WireGuard key. Empty withdraws it."""
-        self._open |= key != self._planned
+        self._dirty |= key != self._planned
         self._planned = key
 
     def restore(self, at: bytes) -> None:
         """Set the body of the annex that says when this node was restored from a backup."""
-        self._open |= at != self._restored
+        self._dirty |= at != self._restored
         self._restored = at
 
     def enforce(self, rules: bytes) -> None:
         """Set the body of the annex that says which rules this host enforces. Empty if the mesh has none."""
-        self._open |= rules != self._rules
+        self._dirty |= rules != self._rules
         self._rules = rules
 
     def due(self) -> float | None:
         """When to compare offers and annexes again. None if nothing has changed."""
-        return self._at if self._open and self._advertisements is not None and self._own is not None else None
+        return self._publish_at if self._dirty and self._advertisements is not None and self._own is not None else None
 
     def revise(self, now: float) -> tuple[bytes, ...]:
         """The annexes to publish now. Empty before `due`."""
@@ -137,24 +137,24 @@ class OwnAdvertisements:
         if at is None or now < at:
             return ()
         assert self._own is not None and self._advertisements is not None
-        self._open = False
+        self._dirty = False
         own = {STATIC: body(self._statics) if self._statics else b"", EVICTED: self._evictions}
         number, shared = self._advertisements.number, self._advertisements.shares
         own |= {RENEWED: self._renewed, ASKED: self._planned, RESTORED: self._restored}
         own[RULES] = self._rules
         own[IPV4] = body_of_number(number) if number else b""
         own[SHARES] = body_of_shares(shared) if shared or self._advertisements.ipv4_for_all else b""
-        own = {label: said for label, said in own.items() if said}
+        own = {label: content for label, content in own.items() if content}
         room = MOST - len(own)
         chosen = choose(self._mesh, self._advertisements.advertisements, self._advertisements.foreign_proofs, room)
-        self._tell_left_out(chosen.left_out)
-        said = bodies(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
-        documents = self._own.want({**own, **said})
+        self._report_left_out(chosen.left_out)
+        advertised = bodies(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
+        documents = self._own.want({**own, **advertised})
         if documents:
-            self._at = now + APART
+            self._publish_at = now + APART
         return documents
 
-    def _tell_left_out(self, count: int) -> None:
+    def _report_left_out(self, count: int) -> None:
         """Report that offers were left out: once, until there is room for all of them again."""
         if count and not self._left_out:
             message = f"this node has too many routes to advertise into the mesh: {count} are left out"

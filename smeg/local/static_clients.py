@@ -27,11 +27,11 @@ class OwnDevices:
         self._wall = wall
         self._members = Members()
         self._annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self._news = False
+        self._dirty = False
         """Whether anything has changed since the last call of `left`."""
 
     def hear(self, message: Message) -> None:
-        self._news = True
+        self._dirty = True
         match message:
             case m.MembersChanged():
                 self._members = message.members
@@ -46,9 +46,9 @@ class OwnDevices:
 
     def left(self, clients: tuple[StaticClient, ...]) -> tuple[StaticClient, ...]:
         """The devices of this node that no admin has evicted."""
-        if not clients or not self._news:
+        if not clients or not self._dirty:
             return clients
-        self._news = False
+        self._dirty = False
         gone = evicted(self._mesh, self._members, self._annexes, self._wall())
         return tuple(client for client in clients if client.wireguard not in gone) if gone else clients
 
@@ -60,7 +60,7 @@ class OwnDevices:
         """
         now = before | {device.wireguard}
         if len(now) > MAX_EVICTED:
-            vouching = {node: {LABEL: said[LABEL]} for node, said in self._annexes.items() if LABEL in said}
+            vouching = {node: {LABEL: by_label[LABEL]} for node, by_label in self._annexes.items() if LABEL in by_label}
             vouched = static_clients(self._mesh, self._members, vouching, self._wall())
             now &= {client.wireguard for _, client in vouched.values()} | {device.wireguard}
         if len(now) > MAX_EVICTED:

@@ -30,6 +30,7 @@ LABEL = "ipv4"
 EVERYTHING = IPv6Network("::ffff:0:0/96")
 """0.0.0.0/0, as a mapped prefix."""
 _MAPPED = EVERYTHING.network_address.packed[:12]
+_FIRST_MAPPED = int(EVERYTHING.network_address)
 PRIVATE = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")))
 """The network of each mesh is in one of these."""
 SETTING = "ipv4"
@@ -99,7 +100,7 @@ def device_address(mesh: str, wireguard: bytes) -> IPv4Address:
 def numbers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
     """The members with an IPv4 address, and their numbers."""
     taken: dict[int, NodeKey] = {}
-    for node in sorted(node for node, said in annexes.items() if LABEL in said and node in members):
+    for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
         number = _read(annexes[node][LABEL].body)
         if number:
             taken.setdefault(number, node)
@@ -125,7 +126,12 @@ def choose(node: NodeKey, held: int, taken: Collection[int]) -> int:
 
 
 def mapped(network: IPv4Network) -> IPv6Network:
-    return prefix(int.from_bytes(_MAPPED, "big") << 32 | int(network.network_address), 96 + network.prefixlen)
+    return prefix(_FIRST_MAPPED + int(network.network_address), 96 + network.prefixlen)
+
+
+def mapped_host(address: int) -> IPv6Network:
+    """The same for a single address, but quick enough for thousands."""
+    return prefix(_FIRST_MAPPED + address, 128)
 
 
 def read(text: str) -> IPv6Network:
@@ -142,7 +148,7 @@ def plain(network: IPv6Network) -> IPv4Network | IPv6Network:
     return IPv4Network((packed[12:], network.prefixlen - 96))
 
 
-def _read(said: bytes) -> int:
+def _read(text: bytes) -> int:
     """The number in the body of an annex; 0 if there is none."""
-    number = int(said) if said.isdigit() and len(said) <= 5 else 0
+    number = int(text) if text.isdigit() and len(text) <= 5 else 0
     return number if number < _NUMBERS else 0

@@ -65,7 +65,7 @@ def read_shared_here(value: object) -> SharedHere:
     `ValueError`."""
     match value:
         case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all)}:
-            networks = {IPv6Network(text): said is True for text, said in ipv6.items()}
+            networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
             return SharedHere(read_shares(ipv4), networks, for_all)
     raise ValueError("no shared networks")
 

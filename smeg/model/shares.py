@@ -5,7 +5,7 @@ up to 256 addresses also gets a *range*, an equally large part of the mesh's own
 office only: behind a member with the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20. Whoever shares a
 network can also choose its range, of any size.
 
-A *site* is a name for the place of a network. Members that share the same network at the same site have the same range,
+A *site* names the location of a network. Members that share the same network at the same site have the same range,
 and replace each other. Otherwise each member is a site of its own.
 """
 
@@ -54,7 +54,7 @@ class Share:
     """Whether the member translates the addresses of others. Then the network needs no route back to the mesh."""
 
     @property
-    def place(self) -> Place:
+    def place(self) -> Location:
         return self.site, self.network
 
     def fields(self) -> dict[str, object]:
@@ -64,7 +64,7 @@ class Share:
 
 Range = int | IPv4Network
 """A range that somebody has chosen, or the third octet of one in the mesh's own network. 0 stands for none."""
-Place = tuple[str, IPv4Network]
+Location = tuple[str, IPv4Network]
 """A site, and a network there."""
 
 
@@ -74,10 +74,10 @@ def body(shares: Iterable[Share]) -> bytes:
 
 
 @lru_cache(maxsize=256)
-def read_body(said: bytes) -> tuple[Share, ...]:
+def read_body(text: bytes) -> tuple[Share, ...]:
     """The inverse of `body`. No networks if it cannot be read."""
     try:
-        return read_shares(orjson.loads(said))
+        return read_shares(orjson.loads(text))
     except ValueError:
         return ()
 
@@ -127,7 +127,7 @@ def may_share(grant: Grant, share: Share) -> bool:
 def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
     """Whether all members need IPv4 addresses: one that may share networks does so, or just asks for IPv4. Then it has
     the annex, perhaps with an empty list."""
-    asking = (members.get(node) for node, said in annexes.items() if LABEL in said and said[LABEL].body)
+    asking = (members.get(node) for node, own in annexes.items() if LABEL in own and own[LABEL].body)
     return any(may_ask_for_ipv4(member.standing.grant) for member in asking if member is not None)
 
 
@@ -148,7 +148,7 @@ def may_ask_for_ipv4(grant: Grant) -> bool:
 def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, tuple[Share, ...]]:
     """The networks that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
-    for node in sorted(node for node, said in annexes.items() if LABEL in said and node in members):
+    for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
         grant = members.table[node].standing.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
         if allowed:
@@ -161,9 +161,9 @@ def reached(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Sha
     return tuple(share for share in wanted if ipv4.mapped(share.network) not in lost)
 
 
-def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Place]:
-    """The place that has each range. If two places publish the same range, that of the lower key keeps it."""
-    found: dict[Range, Place] = {}
+def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
+    """The site and network that has each range. If two sites publish the same range, that of the lower key keeps it."""
+    found: dict[Range, Location] = {}
     for node in sorted(shared):
         for share in shared[node]:
             if share.range:
@@ -171,12 +171,12 @@ def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Place]:
     return found
 
 
-def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Place]) -> tuple[Share, ...]:
-    """The networks of this node with their ranges. A place without a chosen range keeps the one that it has."""
-    ranges: dict[Place, int] = {}
-    for number, place in holders.items():
+def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Location]) -> tuple[Share, ...]:
+    """The networks of this node with their ranges. A network without a chosen range keeps the one that it has."""
+    ranges: dict[Location, int] = {}
+    for number, location in holders.items():
         if isinstance(number, int):
-            ranges.setdefault(place, number)
+            ranges.setdefault(location, number)
     taken = set(holders)
     found = []
     for share in sorted(wanted, key=lambda share: share.place):
@@ -192,7 +192,7 @@ def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Place]) -> tupl
 
 
 def _free(share: Share, taken: Container[Range]) -> int:
-    """The first free range of a sequence that follows from the place. 0 if there is none."""
+    """The first free range of a sequence that follows from the site and the network. 0 if there is none."""
     drawn = blake2b(f"{share.site} {share.network}".encode(), digest_size=1, person=b"smeg-ipv4-range").digest()[0]
     sequence = (FIRST_RANGE + (drawn + step) % _RANGES for step in range(_RANGES))
     return next((number for number in sequence if number not in taken), 0)

@@ -89,10 +89,10 @@ def body(clients: Iterable[StaticClient]) -> bytes:
 
 
 @lru_cache(maxsize=1024)
-def read_body(said: bytes) -> tuple[StaticClient, ...]:
+def read_body(text: bytes) -> tuple[StaticClient, ...]:
     """The inverse of `body`. No devices if it cannot be read."""
     try:
-        return read_clients(orjson.loads(said))
+        return read_clients(orjson.loads(text))
     except ValueError:
         return ()
 
@@ -106,7 +106,7 @@ def static_clients(
     the lower key gets the device.
     """
     found: dict[IPv6Address, tuple[NodeKey, StaticClient]] = {}
-    vouching = sorted(key for key, said in annexes.items() if LABEL in said)
+    vouching = sorted(key for key, by_label in annexes.items() if LABEL in by_label)
     gone = evicted(mesh, members, annexes, wall) if vouching else frozenset()
     for node in vouching:
         member = members.get(node)

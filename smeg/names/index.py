@@ -133,17 +133,17 @@ class MeshNames:
 
     def _index(self, member: Member) -> None:
         self._ids[node_id(member.key)] = member.key
-        for table, label in self._places(member):
+        for table, label in self._entries(member):
             table.setdefault(label, set()).add(member.key)
 
     def _forget(self, member: Member) -> None:
         del self._ids[node_id(member.key)]
-        for table, label in self._places(member):
+        for table, label in self._entries(member):
             table[label].discard(member.key)
             if not table[label]:
                 del table[label]
 
-    def _places(self, member: Member) -> Iterator[tuple[dict[Any, set[NodeKey]], Any]]:
+    def _entries(self, member: Member) -> Iterator[tuple[dict[Any, set[NodeKey]], Any]]:
         """The tables that contain a member, except `_ids`, and its key in each of them."""
         record = member.record
         if record.card.alias:

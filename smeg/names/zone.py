@@ -125,13 +125,13 @@ class Zone:
         match message:
             case m.MembersChanged(mesh, members=members):
                 changed = self._names.setdefault(mesh, MeshNames()).take(members)
-                changed |= self._look_at_annexes(mesh)
+                changed |= self._update_annexes(mesh)
             case m.AnnexesChanged(mesh, annexes=annexes):
                 self._annexes[mesh] = annexes
-                changed = self._look_at_annexes(mesh)
+                changed = self._update_annexes(mesh)
             case m.AuthorityChanged(mesh, evicts=evicts):
                 self._ipv4_names(mesh).mesh = network_of(mesh, evicts.values())
-                changed = self._look_at_annexes(mesh)
+                changed = self._update_annexes(mesh)
             case m.LivenessChanged(mesh, pruned=pruned):
                 changed = self._names.setdefault(mesh, MeshNames()).prune(pruned)
             case m.MeshStarted(mesh, name):
@@ -150,7 +150,7 @@ class Zone:
     def look(self) -> None:
         """Remove devices that have expired."""
         for mesh in self._annexes:
-            self.version += self._look_at_devices(mesh)
+            self.version += self._update_devices(mesh)
 
     def has_devices(self) -> bool:
         return any(index.devices.labels() for index in self._names.values())
@@ -158,13 +158,13 @@ class Zone:
     def _ipv4_names(self, mesh: str) -> Ipv4Names:
         return self._ipv4.setdefault(mesh, Ipv4Names(mesh))
 
-    def _look_at_annexes(self, mesh: str) -> bool:
+    def _update_annexes(self, mesh: str) -> bool:
         """Update the devices and the IPv4 addresses of a mesh. Returns whether they have changed."""
         members = self._names.setdefault(mesh, MeshNames()).members
         changed = self._ipv4_names(mesh).take(members, self._annexes.get(mesh, {}))
-        return self._look_at_devices(mesh) or changed
+        return self._update_devices(mesh) or changed
 
-    def _look_at_devices(self, mesh: str) -> bool:
+    def _update_devices(self, mesh: str) -> bool:
         """Update the devices of a mesh. Returns whether they have changed."""
         index = self._names.setdefault(mesh, MeshNames())
         found = static_clients(mesh, index.members, self._annexes.get(mesh, {}), self._wall())
@@ -192,8 +192,8 @@ class Zone:
             index, mesh_label = self._names[mesh], self._label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
-                places = {service.place for key in index.called(label) for service in index.services(key)}
-                found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(places)]
+                services = {service.place for key in index.called(label) for service in index.services(key)}
+                found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
             for address in index.devices:
                 found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]
             found += [reverse_name(member.address) for member in index.members.values()]
@@ -293,12 +293,12 @@ class Zone:
             return None
         index, names = self._names[mesh], self._ipv4.get(mesh)
         members = [index.members[key] for key in keys]
-        said = [text.encode() for member in members if (text := member.record.card.description)]
+        descriptions = [text.encode() for member in members if (text := member.record.card.description)]
         records: dict[str, tuple[Data, ...]] = {"AAAA": tuple(member.address for member in members)}
         if names is not None and (found := tuple(address for key in keys for address in names.of(key))):
             records["A"] = found
-        if said:
-            records["TXT"] = tuple(Texts(_strings(text)) for text in dict.fromkeys(said))
+        if descriptions:
+            records["TXT"] = tuple(Texts(_strings(text)) for text in dict.fromkeys(descriptions))
         return Found(self.apex, records=records)
 
     def _service(

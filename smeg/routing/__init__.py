@@ -4,7 +4,11 @@
     path_vector                chooses the paths, without loops at any moment
     chosen_routes              makes routes for interfaces from the paths
     routed_mesh                one mesh from the point of view of the routing table
+    hop_proofs                 the certificates that go with this node's advertisements
+    mesh_policies              mistakes in the configuration of several meshes
     core                       joins all of these for all meshes of the daemon
+    mesh_ipv4                  IPv4 addresses and shared networks in one mesh
+    host_planner               what the host needs for IPv4, exits and shared networks
 
 Start with `path_vector.py`, which needs nothing else of the daemon. `docs/routing.md` has the rules and the reasons.
 """

@@ -40,10 +40,10 @@ def choose(
         sorted(advertisements.values(), key=lambda advertisement: (advertisement.length, advertisement.prefix)), 1
     ):
         needed = {
-            place: foreign_proofs[place]
+            membership: foreign_proofs[membership]
             for path in advertisement.paths
-            for place in memberships(path, into)
-            if place in foreign_proofs
+            for membership in memberships(path, into)
+            if membership in foreign_proofs
         }
         more = set(chain.from_iterable(needed.values())) - certificates
         if len(kept) + len(certificates) + len(more) < most:

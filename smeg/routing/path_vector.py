@@ -73,7 +73,7 @@ class _State:
     """None while there is no path."""
     taken: tuple[Taken, ...] = ()
     held_until: float | None = None
-    stands_until: float = 0.0
+    old_until: float = 0.0
     """Until when an advertisement from before the start of this node may still be in use."""
 
 
@@ -89,7 +89,7 @@ class PathVector:
         """The prefixes of the own meshes."""
         self._states: dict[IPv6Network, _State] = {}
         self._dirty: set[IPv6Network] = set()
-        self._elsewhere = False
+        self._topology_changed = False
         """Whether the own meshes, or the prefixes behind this node, have changed since the last `settle`."""
         self._lost: set[IPv6Network] = set()
         """Prefixes that belonged to an own mesh or were behind this node before."""
@@ -105,32 +105,32 @@ class PathVector:
             side.place, side.bridged = place, bridged
         else:
             return
-        self._move()
+        self._update_overlays()
 
     def leave(self, mesh: str) -> None:
         side = self._sides.pop(mesh, None)
         if side is not None:
             self._dirty |= {prefix for advertisements in side.advertisements.values() for prefix in advertisements}
             self._lost.add(overlay_prefix(mesh))
-            self._move()
+            self._update_overlays()
 
-    def lead(self, behind: Iterable[IPv6Network]) -> None:
+    def set_behind(self, behind: Iterable[IPv6Network]) -> None:
         """Set the prefixes behind this node."""
         before, self._behind = self._behind, frozenset(behind)
         if before != self._behind:
             self._lost |= before
-            self._elsewhere = True
+            self._topology_changed = True
 
-    def weigh(self, weight: int) -> None:
+    def set_weight(self, weight: int) -> None:
         """Set the weight of this node. All paths and advertisements are made again, even if the weight is the same."""
         self._weight = weight
-        self._elsewhere = True
+        self._topology_changed = True
 
-    def _move(self) -> None:
+    def _update_overlays(self) -> None:
         self._overlays = {overlay_prefix(mesh): mesh for mesh in self._sides}
-        self._elsewhere = True
+        self._topology_changed = True
 
-    def hear(self, mesh: str, node: NodeKey, advertisements: Advertisements) -> None:
+    def receive(self, mesh: str, node: NodeKey, advertisements: Advertisements) -> None:
         """Set everything that a member advertises now. It is empty if the node is no longer a member, or not alive."""
         side = self._sides[mesh]
         before = side.advertisements.get(node, {})
@@ -140,12 +140,12 @@ class PathVector:
             side.advertisements.pop(node, None)
         self._dirty |= {p for p in before.keys() | advertisements.keys() if before.get(p) is not advertisements.get(p)}
 
-    def stand(self, prefix: IPv6Network, distance: int, until: float) -> None:
+    def keep_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
         """An advertisement from before the start of this node is valid until then. Other nodes use it, so this node has
         to keep to its distance."""
         state = self._states.setdefault(prefix, _State())
         state.distance = distance if state.distance is None else min(distance, state.distance)
-        state.stands_until = until
+        state.old_until = until
         self._dirty.add(prefix)
 
     # Choosing paths.
@@ -154,14 +154,14 @@ class PathVector:
         """Choose again where something has changed. Returns the prefixes for which this node's path or its
         advertisements may have changed."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
-        if self._elsewhere:
-            heard = {
+        if self._topology_changed:
+            advertised = {
                 prefix
                 for side in self._sides.values()
                 for advertisements in side.advertisements.values()
                 for prefix in advertisements
             }
-            due |= heard | self._states.keys() | self._lost
+            due |= advertised | self._states.keys() | self._lost
         changed: set[IPv6Network] = set()
         for prefix in sorted(self._dirty | due | self._within(self._dirty)):
             state = self._states.setdefault(prefix, _State())
@@ -171,20 +171,20 @@ class PathVector:
                 changed.add(prefix)
             if not state.taken and state.held_until is None:
                 del self._states[prefix]
-        if self._elsewhere:
+        if self._topology_changed:
             changed |= due | self._overlays.keys() | self._behind | self._lost
         self._dirty.clear()
         self._lost.clear()
-        self._elsewhere = False
+        self._topology_changed = False
         return changed
 
     def _choose(self, prefix: IPv6Network, state: _State, schedule: Schedule) -> None:
         found = self.candidates(prefix)
         shortest = min((len(taken.path.hops) for taken in found), default=None)
-        followed = self._is_followed() or schedule.now < state.stands_until
-        if state.distance is not None and followed and (shortest is None or shortest > state.distance):
+        is_transit = self._is_transit() or schedule.now < state.old_until
+        if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
             if state.held_until is None:
-                state.held_until = max(schedule.now, state.stands_until) + HOLD
+                state.held_until = max(schedule.now, state.old_until) + HOLD
             if not schedule.is_due(state.held_until):
                 state.taken = ()
                 return
@@ -202,7 +202,7 @@ class PathVector:
             for advertised in side.advertisements.values()
             if (advertisement := advertised.get(prefix)) is not None
         ]
-        if self._is_followed() and any(sides[mesh].bridged for mesh, _ in advertisements):
+        if self._is_transit() and any(sides[mesh].bridged for mesh, _ in advertisements):
             # Packets that others send through this node may only pass between the meshes that it bridges.
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if sides[mesh].bridged]
         if any(not advertisement.overlay for _, advertisement in advertisements) and self._is_within_a_mesh(prefix):
@@ -229,8 +229,8 @@ class PathVector:
 
     def _within(self, overlays: Iterable[IPv6Network]) -> set[IPv6Network]:
         """The advertised prefixes that lie inside these."""
-        looked_at = {prefix for prefix in overlays if prefix.prefixlen == OVERLAY_BITS}
-        if not looked_at:
+        mesh_prefixes = {prefix for prefix in overlays if prefix.prefixlen == OVERLAY_BITS}
+        if not mesh_prefixes:
             return set()
         advertised = (
             prefix
@@ -239,9 +239,9 @@ class PathVector:
             for prefix in advertisements
         )
         longer = (prefix for prefix in advertised if prefix.prefixlen > OVERLAY_BITS)
-        return {prefix for prefix in longer if prefix.supernet(new_prefix=OVERLAY_BITS) in looked_at}
+        return {prefix for prefix in longer if prefix.supernet(new_prefix=OVERLAY_BITS) in mesh_prefixes}
 
-    def _is_followed(self) -> bool:
+    def _is_transit(self) -> bool:
         """Whether other nodes may send packets to each other through this node."""
         return sum(side.bridged for side in self._sides.values()) > 1
 
@@ -249,7 +249,7 @@ class PathVector:
         """For each part of a prefix, the cheapest of these equally long paths."""
         if len(found) <= 1:
             return tuple(found)
-        if not self._is_followed() and all(taken.is_exit for taken in found):
+        if not self._is_transit() and all(taken.is_exit for taken in found):
             return tuple(sorted(found, key=lambda taken: (taken.mesh, taken.via)))
         costs = [self._costs(taken) for taken in found]
         masks: dict[int, int] = {}

@@ -11,7 +11,7 @@ from ipaddress import IPv6Network
 
 EVERY = 2.0
 """seconds between two attempts."""
-PATIENCE = 1.5
+TIMEOUT = 1.5
 """seconds that an attempt may take."""
 LOST_AFTER = 2
 """failed attempts in a row after which the network counts as lost."""
@@ -58,7 +58,7 @@ class OfferedNetworks:
     def lost(self) -> frozenset[IPv6Network]:
         return frozenset(network for network, probing in self._probings.items() if probing.reached is False)
 
-    def looked(self, found: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
+    def checked(self, found: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
         """Count the results of a check. `found` has two numbers for each network: how directly it is reached now, and
         how directly it would be if all links were connected. Returns whether the result for any network has changed."""
         changed = False

@@ -31,7 +31,7 @@ from smeg.routing.speaker import GrantHere, Speaker
 
 AFTER_START = 3.0
 """seconds after its start before a node updates the advertisements that it made earlier."""
-BACK = AFTER_START + 1.0
+AFTER_RETURN = AFTER_START + 1.0
 """seconds before all paths of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
 and the news needs some time."""
 
@@ -56,40 +56,40 @@ class ReceivedAdvertisements:
         self.pruned: frozenset[NodeKey] = frozenset()
         """The members that count as dead."""
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
-        self._looked_at: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self._scanned: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._advertising: frozenset[NodeKey] = frozenset()
-        """The nodes that advertise something in the annexes `_looked_at`."""
+        """The nodes that advertise something in the annexes `_scanned`."""
         self._speakers: dict[NodeKey, Speaker] = {}
         self._passed: dict[NodeKey, _Passed] = {}
-        self._told: dict[NodeKey, Advertisements] = {}
-        self._back: dict[NodeKey, float] = {}
+        self._valid: dict[NodeKey, Advertisements] = {}
+        self._returned: dict[NodeKey, float] = {}
         """The nodes that have come back, and when all of their paths count again."""
         self.problems: list[Problem] = []
         """Problems with advertisements that were rejected since this list was last emptied."""
-        self.proven_anew = False
+        self.proofs_changed = False
         """Whether the certificates of any member have changed since this was last set to False."""
 
-    def judge(self, pruned: frozenset[NodeKey], now: float) -> None:
+    def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
         """Set the members that count as dead."""
-        self._back = {node: at for node, at in self._back.items() if node not in pruned and at > now}
-        self._back |= {node: now + BACK for node in self.pruned - pruned if node in self._speakers}
+        self._returned = {node: at for node, at in self._returned.items() if node not in pruned and at > now}
+        self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._speakers}
         self.pruned = pruned
 
     def update(
-        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], here: GrantHere, wall: int, now: float
+        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantHere, wall: int, now: float
     ) -> dict[NodeKey, Advertisements]:
         """The advertisements of each member for which they have changed. `overlays` are the prefixes of all own
         meshes."""
         changed: dict[NodeKey, Advertisements] = {}
-        self._back = {node: at for node, at in self._back.items() if at > now}
-        if self.annexes is not self._looked_at:
-            self._looked_at = self.annexes
+        self._returned = {node: at for node, at in self._returned.items() if at > now}
+        if self.annexes is not self._scanned:
+            self._scanned = self.annexes
             self._advertising = frozenset(
                 node for node, annexes in self.annexes.items() if any(map(is_for_routes, annexes))
             )
         for node in sorted(self._advertising | self._speakers.keys()):
-            advertisements = self._advertisements(node, policy, overlays, here, wall, now)
-            before = self._told.get(node, {})
+            advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
+            before = self._valid.get(node, {})
             if advertisements is before:
                 continue
             if advertisements.keys() != before.keys() or any(
@@ -97,18 +97,18 @@ class ReceivedAdvertisements:
             ):
                 changed[node] = advertisements
             if advertisements:
-                self._told[node] = advertisements
+                self._valid[node] = advertisements
             else:
-                self._told.pop(node, None)
+                self._valid.pop(node, None)
         return changed
 
     def refused(self) -> list[Problem]:
         """The present problems: one for each member with advertisements that are rejected."""
         return [speaker.problem for _, speaker in sorted(self._speakers.items()) if speaker.problem is not None]
 
-    def said(self) -> Mapping[NodeKey, Advertisements]:
+    def valid(self) -> Mapping[NodeKey, Advertisements]:
         """All advertisements that count now."""
-        return self._told
+        return self._valid
 
     def foreign_proofs(self, node: NodeKey) -> ForeignMembers | None:
         """The members of other meshes that a member's certificates prove."""
@@ -116,21 +116,21 @@ class ReceivedAdvertisements:
         return speaker.foreign_proofs if speaker is not None else None
 
     @property
-    def speaks(self) -> bool:
+    def may_expire(self) -> bool:
         """Whether any member advertises something. Then there are certificates that may expire."""
         return bool(self._speakers)
 
-    def next_look(self) -> float | None:
+    def next_check(self) -> float | None:
         """When to check a member again that has changed too much or has come back, in monotonic seconds."""
-        put_off = [speaker.look_at for speaker in self._speakers.values() if speaker.look_at is not None]
-        return min([*put_off, *self._back.values()], default=None)
+        postponed = [speaker.check_at for speaker in self._speakers.values() if speaker.check_at is not None]
+        return min([*postponed, *self._returned.values()], default=None)
 
     def _advertisements(
         self,
         node: NodeKey,
         policy: MeshPolicy,
         overlays: frozenset[IPv6Network],
-        here: GrantHere,
+        own_grant: GrantHere,
         wall: int,
         now: float,
     ) -> Advertisements:
@@ -143,23 +143,23 @@ class ReceivedAdvertisements:
         if speaker is None:
             speaker = self._speakers[node] = Speaker(self._mesh, node, self._verifier)
         proven = speaker.foreign_proofs
-        problem = speaker.look(member, annexes, overlays, here, wall, now)
+        problem = speaker.check(member, annexes, overlays, own_grant, wall, now)
         self.problems += [problem] if problem is not None else []
-        self.proven_anew |= speaker.foreign_proofs is not proven
+        self.proofs_changed |= speaker.foreign_proofs is not proven
         if node in self.pruned:
             return {}
-        advertisements = self._let_in(node, speaker.advertisements, policy)
-        if node not in self._back:
+        advertisements = self._filtered(node, speaker.advertisements, policy)
+        if node not in self._returned:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 
-    def _let_in(self, node: NodeKey, advertisements: Advertisements, policy: MeshPolicy) -> Advertisements:
+    def _filtered(self, node: NodeKey, advertisements: Advertisements, policy: MeshPolicy) -> Advertisements:
         known = self._passed.get(node)
         if known is None or known.advertisements is not advertisements or known.policy is not policy:
-            held_back = [prefix for prefix in advertisements if not _wanted(prefix, node, policy)]
+            rejected = [prefix for prefix in advertisements if not _wanted(prefix, node, policy)]
             passed = (
-                {p: advertisement for p, advertisement in advertisements.items() if p not in held_back}
-                if held_back
+                {p: advertisement for p, advertisement in advertisements.items() if p not in rejected}
+                if rejected
                 else advertisements
             )
             known = self._passed[node] = _Passed(advertisements, policy, passed)

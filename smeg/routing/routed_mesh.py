@@ -37,64 +37,64 @@ class RoutedMesh:
     def __init__(self, mesh: str, own: NodeKey, verifier: Verifier) -> None:
         self.id = mesh
         self._own = own
-        self.heard = ReceivedAdvertisements(mesh, own, verifier)
+        self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.policy = MeshPolicy()
         self.started_at: float | None = None
         self.name = ""
-        self.place: int | None = None
-        """This node's place in the mesh; None until it takes part in routing."""
-        self.alone: PathVector | None = None
+        self.part: int | None = None
+        """The part of the mesh's prefix that has this node's address; None until it takes part in routing."""
+        self.own_table: PathVector | None = None
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
         self.advertisements: dict[IPv6Network, Advertisement] = {}
         self.own_certificates: tuple[bytes, ...] = ()
-        self.began = False
-        """Whether it is known what this node advertised before its start."""
-        self.told: dict[IPv6Network, Advertisement] = {}
+        self.knows_old_advertisements = False
+        self.published: dict[IPv6Network, Advertisement] = {}
         """The advertisements as they were published last."""
-        self.untold_advertisements: set[IPv6Network] = set()
+        self.unpublished: set[IPv6Network] = set()
         """Prefixes whose advertisements have changed since then."""
-        self.said = False
+        self.is_published = False
         """Whether the advertisements were published after the last change of the certificates for them."""
+        self.refused: dict[IPv6Network, bool] = {}
+        """Prefixes behind this node that its certificate does not allow, and whether the alarm was sent."""
         self.problems: tuple[Problem, ...] = ()
         """The problems that were reported last."""
         self._statics: Routes = {}
         """Routes to devices without a daemon, through the peers that vouch for them."""
         self.ipv4 = MeshIpv4(mesh, own)
         self.ipv4_network = network_of(mesh)
-        """The one that admins have chosen, if any."""
         self._routes: Routes = {}
         self._own_routes: Routes = {}
-        self._routed = False
+        self._routes_sent = False
         """Whether the interface has got all changes of the routes."""
-        self.untold_routes: set[IPv6Network] = set()
+        self.unsent_routes: set[IPv6Network] = set()
         """Prefixes whose routes for forwarded packets the interface has not got yet."""
-        self._route_at = 0.0
+        self._next_routes_at = 0.0
         """When the interface may get the next change."""
 
     # Received advertisements.
 
     def grant(self, node: NodeKey) -> Grant | None:
         """The permissions of a member in this mesh."""
-        member = self.heard.members.get(node)
+        member = self.received.members.get(node)
         return member.standing.grant if member is not None else None
 
-    def hear_statics(self, wall: int) -> None:
+    def update_statics(self, wall: int) -> None:
         """Update the routes to devices without a daemon, which are listed in annexes."""
-        found = static_clients(self.id, self.heard.members, self.heard.annexes, wall)
+        found = static_clients(self.id, self.received.members, self.received.annexes, wall)
         statics: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
             for address, (via, _) in found.items()
             if via != self._own
         }
         if statics != self._statics:
-            self._statics, self._routed = statics, False
+            self._statics, self._routes_sent = statics, False
 
-    def hear_ipv4(self, wanted: Collection[Share], needed: bool) -> None:
-        """Update the IPv4 addresses and the shared networks: see `MeshIpv4.hear`."""
-        heard = self.heard
-        said, routed = self.ipv4.hear(self.ipv4_network, heard.members, heard.annexes, heard.pruned, wanted, needed)
-        self.said &= not said
-        self._routed &= not (said or routed)
+    def update_ipv4(self, wanted: Collection[Share], needed: bool) -> None:
+        """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
+        members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
+        own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed)
+        self.is_published &= not own_changed
+        self._routes_sent &= not (own_changed or routes_changed)
 
     def _exits(self) -> list[NodeKey]:
         """The exits that this node uses for IPv4. It uses none if it is one itself."""
@@ -103,93 +103,94 @@ class RoutedMesh:
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
     @property
-    def speaks(self) -> bool:
+    def may_expire(self) -> bool:
         """Whether routes depend on certificates that may expire."""
-        return self.heard.speaks or bool(self._statics)
+        return self.received.may_expire or bool(self._statics)
 
-    def look_from_here(self, behind: Iterable[IPv6Network], among_others: bool) -> None:
+    def keep_own_table(self, behind: Iterable[IPv6Network], among_others: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
-        assert self.place is not None
+        assert self.part is not None
         if not among_others:
-            self.alone = None
-            self._routed &= not self._own_routes
+            self.own_table = None
+            self._routes_sent &= not self._own_routes
             self._own_routes.clear()
             return
-        if self.alone is None:
-            self.alone = PathVector(self._own, behind)
-            self.alone.join(self.id, self.place, bridged=False)
-            for node, advertisements in (*self.heard.said().items(), (self._own, dict(self.advertisements))):
-                self.alone.hear(self.id, node, advertisements)
-        self.alone.join(self.id, self.place, bridged=False)
+        if self.own_table is None:
+            self.own_table = PathVector(self._own, behind)
+            self.own_table.join(self.id, self.part, bridged=False)
+            for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
+                self.own_table.receive(self.id, node, advertisements)
+        self.own_table.join(self.id, self.part, bridged=False)
 
     # Routes and own advertisements.
 
-    def route(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
+    def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         """Set the routes to a prefix. There are none if `chosen` is empty."""
         if _set(self._routes, prefix, chosen):
-            self._routed = False
-            self.untold_routes.add(prefix)
+            self._routes_sent = False
+            self.unsent_routes.add(prefix)
 
     def settle(self, schedule: Schedule, shard_bits: int) -> None:
         """Update the routes for packets from this node's own address."""
-        if self.alone is None:
+        if self.own_table is None:
             return
-        for prefix in sorted(self.alone.settle(schedule)):
-            routes = chosen_routes(self._own, prefix, self.alone.taken(prefix), shard_bits)
+        for prefix in sorted(self.own_table.settle(schedule)):
+            routes = chosen_routes(self._own, prefix, self.own_table.taken(prefix), shard_bits)
             found = tuple(route for _, route in routes if route.via != self._own)
-            self._routed &= not _set(self._own_routes, prefix, found if prefix != DEFAULT else ())
+            self._routes_sent &= not _set(self._own_routes, prefix, found if prefix != DEFAULT else ())
 
-    def advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
+    def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         """Set this node's advertisement for a prefix."""
         if advertisement == self.advertisements.get(prefix):
             return
-        self.untold_advertisements.add(prefix)
+        self.unpublished.add(prefix)
         # Whether this node is an exit decides about the IPv4 routes.
-        self._routed &= prefix != DEFAULT
+        self._routes_sent &= prefix != DEFAULT
         if advertisement is None:
             del self.advertisements[prefix]
         else:
             self.advertisements[prefix] = advertisement
-        if self.alone is not None:
-            self.alone.hear(self.id, self._own, dict(self.advertisements))
+        if self.own_table is not None:
+            self.own_table.receive(self.id, self._own, dict(self.advertisements))
 
-    def tell_advertisements(self, prefixes: Iterable[IPv6Network]) -> dict[IPv6Network, Advertisement]:
+    def publish(self, prefixes: Iterable[IPv6Network]) -> dict[IPv6Network, Advertisement]:
         """All advertisements to publish now. Only those for `prefixes` are updated; the others stay as they were
         published last."""
-        self.said = True
+        self.is_published = True
         for prefix in prefixes:
             advertisement = self.advertisements.get(prefix)
             if advertisement is None:
-                self.told.pop(prefix, None)
+                self.published.pop(prefix, None)
             else:
-                self.told[prefix] = advertisement
-            self.untold_advertisements.discard(prefix)
-        return dict(self.told)
+                self.published[prefix] = advertisement
+            self.unpublished.discard(prefix)
+        return dict(self.published)
 
     def forget_through(self, mesh: str) -> None:
         """This node is no longer in `mesh`. Drop the published advertisements of paths through it."""
         through = [
             prefix
-            for prefix, advertisement in self.told.items()
+            for prefix, advertisement in self.published.items()
             if any(path.hops[-1].mesh == mesh for path in advertisement.paths)
         ]
         for prefix in through:
-            del self.told[prefix]
-            self.said = False
+            del self.published[prefix]
+            self.is_published = False
 
-    def next_telling(self) -> float | None:
-        """When to send the routes to the interface."""
-        return self._route_at if self.place is not None and not self._routed else None
+    def routes_due_at(self) -> float | None:
+        return self._next_routes_at if self.part is not None and not self._routes_sent else None
 
-    def tell_routes(self, version: int, now: float) -> m.RoutesChanged:
+    def routes_message(self, version: int, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface."""
-        self._routed, self._route_at = True, now + APART
-        self.untold_routes.clear()
-        beside = {prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen}
+        self._routes_sent, self._next_routes_at = True, now + APART
+        self.unsent_routes.clear()
+        differing = {
+            prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen
+        }
         routes = _sorted({**self._routes, **self._statics})
-        ipv4 = tuple(self.ipv4.routes(self._exits()))
+        ipv4 = self.ipv4.routes(self._exits())
         return m.RoutesChanged(
-            self.id, version, routes, _sorted(beside), ipv4, self.ipv4.address, self.ipv4.shares, self.ipv4.beyond()
+            self.id, version, routes, _sorted(differing), ipv4, self.ipv4.address, self.ipv4.shares, self.ipv4.beyond()
         )
 
 

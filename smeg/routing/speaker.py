@@ -31,11 +31,11 @@ NEVER = tuple(IPv6Network(text) for text in ("::/127", "fe80::/10", "ff00::/8"))
 WIDEST = 8
 """The length of the widest prefix that is allowed apart from the default route. Otherwise two halves of the address
 space could be a hidden default route."""
-LOOK_RATE = 128 * 1024.0
-LOOK_BURST = 16 * 1024 * 1024.0
+CHECK_RATE = 128 * 1024.0
+CHECK_BURST = 16 * 1024 * 1024.0
 """bytes of one member's annexes that are verified: per second, and at once after a pause. The latter is twice as much
 as a member can publish."""
-LOOK_BASE = 16
+ANNEX_COST = 16
 """bytes that count for each annex, even if it has not changed."""
 CERTIFICATE_SHARE = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
@@ -57,81 +57,81 @@ class Speaker:
         self._node = node
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
-        self._judged: tuple[Standing, frozenset[IPv6Network], int] | None = None
+        self._checked: tuple[Standing, frozenset[IPv6Network], int] | None = None
         """The member's standing, the own meshes and the time (seconds since 1970) at the last check."""
         self._certificates: tuple[bytes, ...] = ()
         self._read: dict[str, _Read] = {}
         """The advertisement in each annex, by label."""
-        self._counted: dict[str, Advertisement] = {}
+        self._valid: dict[str, Advertisement] = {}
         """The valid ones, by label. There is only one for each prefix, because the prefix in a label has to be in its
         normal form."""
         self._refused: dict[str, str] = {}
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
         """The problem to show while some of the advertisements are rejected."""
-        self._allowance = Allowance(LOOK_RATE, LOOK_BURST)
+        self._allowance = Allowance(CHECK_RATE, CHECK_BURST)
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
         """The valid advertisements, by prefix. This is a new object whenever one of them changes."""
         self.until: int | None = None
         """When the next certificate on which they depend expires, in seconds since 1970."""
-        self.look_at: float | None = None
-        """When to do a check that was put off, in monotonic seconds."""
+        self.check_at: float | None = None
+        """The time of a postponed check, in monotonic seconds."""
 
-    def look(
+    def check(
         self,
         member: Member,
         annexes: Mapping[str, Annex],
         overlays: frozenset[IPv6Network],
-        here: GrantHere,
+        own_grant: GrantHere,
         wall: int,
         now: float,
     ) -> Problem | None:
         """Check the advertisements with everything that is known now. `overlays` are the prefixes of all own meshes.
         Each problem is returned only once."""
-        self.look_at = None
+        self.check_at = None
         fresh = annexes is not self._annexes
         if fresh and not self._allowance.holds(now):
-            self.look_at, fresh = now + self._allowance.wait(), False
-        if not fresh and self._still(member.standing, overlays, wall):
+            self.check_at, fresh = now + self._allowance.wait(), False
+        if not fresh and self._is_current(member.standing, overlays, wall):
             return None
         changed = set[str]()
         if fresh:
-            cost, changed = self._take(annexes)
+            cost, changed = self._read_changes(annexes)
             self._allowance.spend(now, cost)
-        if self._still(member.standing, overlays, wall):
+        if self._is_current(member.standing, overlays, wall):
             # The valid advertisements are still valid. Only the rejected ones have to be checked again.
             changed |= self._refused.keys()
         else:
             changed |= self._read.keys()
-        self._judged = member.standing, overlays, wall
+        self._checked = member.standing, overlays, wall
         self.until = self.foreign_proofs.next_expiry(wall)
-        return self._judge(changed, member, overlays, here, wall)
+        return self._validate(changed, member, overlays, own_grant, wall)
 
-    def _still(self, standing: Standing, overlays: frozenset[IPv6Network], wall: int) -> bool:
+    def _is_current(self, standing: Standing, overlays: frozenset[IPv6Network], wall: int) -> bool:
         """Whether the results of the last check still hold."""
-        if self._judged is None:
+        if self._checked is None:
             return False
-        then, known, at = self._judged
+        then, known, at = self._checked
         # If the clock is set back, certificates become valid again.
         expired = wall < at or (self.until is not None and wall >= self.until)
         return then is standing and known == overlays and not expired
 
-    def _take(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
+    def _read_changes(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
         """Read the annexes that are new. Returns the cost in bytes, and the labels whose annexes have changed."""
-        cost = LOOK_BASE * len(annexes)
+        cost = ANNEX_COST * len(annexes)
         before, self._annexes = self._annexes, annexes
         changed = {label for label, annex in annexes.items() if before.get(label) is not annex}
         changed |= {label for label in before if label not in annexes}
         if any(map(is_certificate, changed)):
-            brought = tuple(certificates(annexes))
-            if brought != self._certificates:
-                if not set(self._certificates) <= set(brought):
+            published = tuple(certificates(annexes))
+            if published != self._certificates:
+                if not set(self._certificates) <= set(published):
                     # One of the missing certificates may have proven an advertisement.
-                    self._judged = None
-                self._certificates, self.foreign_proofs = brought, _prove(brought, self._verifier)
-                cost += sum(map(len, brought)) // CERTIFICATE_SHARE
+                    self._checked = None
+                self._certificates, self.foreign_proofs = published, _prove(published, self._verifier)
+                cost += sum(map(len, published)) // CERTIFICATE_SHARE
         for label in sorted(changed):
             prefix, annex = advertised_prefix(label), annexes.get(label)
             if prefix is None or annex is None or not annex.body:
@@ -153,17 +153,17 @@ class Speaker:
             _advertisements[name] = found
         return found
 
-    def _judge(
-        self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], here: GrantHere, wall: int
+    def _validate(
+        self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], own_grant: GrantHere, wall: int
     ) -> Problem | None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
         def allowed(mesh: str, node: NodeKey) -> Grant | None:
-            return here(mesh, node) or self.foreign_proofs.grant(mesh, node, wall)
+            return own_grant(mesh, node) or self.foreign_proofs.grant(mesh, node, wall)
 
         refused = dict(self._refused)
         for label in sorted(labels):
-            self._counted.pop(label, None)
+            self._valid.pop(label, None)
             refused.pop(label, None)
             found = self._read.get(label)
             try:
@@ -172,10 +172,10 @@ class Speaker:
                 if found is not None:
                     check_allowed(found, self._into, self._node, allowed)
                     _check_prefix(found, overlays)
-                    self._counted[label] = found
+                    self._valid[label] = found
             except RemoteError as error:
                 refused[label] = error.problem.message
-        advertisements = {advertisement.prefix: advertisement for advertisement in self._counted.values()}
+        advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
         before, self._refused = self._refused, dict(sorted(refused.items()))
         if advertisements.keys() != self.advertisements.keys() or any(
             advertisements[prefix] is not self.advertisements[prefix] for prefix in advertisements
@@ -196,11 +196,11 @@ class Speaker:
         return Problem("route-refused", f"{what}: {self._refused[first]}{others}", hint)
 
 
-def _prove(brought: tuple[bytes, ...], verifier: Verifier) -> ForeignMembers:
-    digest = blake2b(b"".join(blake2b(raw, digest_size=32).digest() for raw in brought), digest_size=32).digest()
+def _prove(published: tuple[bytes, ...], verifier: Verifier) -> ForeignMembers:
+    digest = blake2b(b"".join(blake2b(raw, digest_size=32).digest() for raw in published), digest_size=32).digest()
     found = _foreign_proofs.get(digest)
     if found is None:
-        found = _foreign_proofs[digest] = ForeignMembers(brought, verifier)
+        found = _foreign_proofs[digest] = ForeignMembers(published, verifier)
     return found
 
 

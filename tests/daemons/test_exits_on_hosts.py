@@ -12,7 +12,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.model.device import MARK
 from smeg.model.load_sharing import rendezvous, shards
-from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, PATIENCE
+from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
 from tests.nodes import make_world, wait_for
@@ -93,7 +93,7 @@ def test_an_exit_without_its_uplink_withdraws_the_default_route_and_offers_it_ag
     (left,) = (name for name in EXITS if name != lost)
 
     country.cut(lost)
-    within = LOST_AFTER * EVERY + PATIENCE + SOON
+    within = LOST_AFTER * EVERY + TIMEOUT + SOON
     took = wait_for("the other exit is taken", lambda: meshes.pings(NEAR, SITES[0]), within)
     print(f"\nthe other exit is taken {took:.1f} s after the uplink was cut")
     assert advertising(country) == {left}

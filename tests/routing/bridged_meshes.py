@@ -132,7 +132,7 @@ class World:
             if other.alive and self._versions.get(known, 0) < version:
                 self._versions[known] = version
                 if box.key not in self.thinks_dead[other.key]:
-                    other.table.hear(each, box.key, advertisements)
+                    other.table.receive(each, box.key, advertisements)
                     self._settle(other)
 
         self.at(self.now + self.random.uniform(*NEWS), arrive)
@@ -148,7 +148,7 @@ class World:
             return
         self.thinks_dead[other.key].add(box.key)
         for each in {*box.meshes} & {*other.meshes}:
-            other.table.hear(each, box.key, {})
+            other.table.receive(each, box.key, {})
         self._settle(other)
 
     def start(self, box: Box) -> None:

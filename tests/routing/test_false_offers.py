@@ -17,7 +17,7 @@ from smeg.model.load_sharing import part_of
 from smeg.model.paths import Advertisement, Hop, MeshPath, pack_paths, seal_path
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
-from smeg.routing.speaker import LOOK_BURST
+from smeg.routing.speaker import CHECK_BURST
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, Papers, annex, forge, mute
 
@@ -178,7 +178,7 @@ def test_who_says_something_new_without_end_is_looked_at_ever_later_and_what_it_
     world.settle()
     mesh, said = world["a"].id, junk(world, liar, 2)
     big = bytes(6000)
-    rounds = int(LOOK_BURST / 1_000_000) + 5
+    rounds = int(CHECK_BURST / 1_000_000) + 5
     for number in range(rounds):
         # One `paper` fewer each time, so that all of them have to be read again.
         papers = {f"paper:{index}": big + bytes([index]) for index in range(200 - number)}

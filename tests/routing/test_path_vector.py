@@ -104,7 +104,7 @@ def test_deaths_and_returns_never_make_a_circle_and_end_in_shortest_ways(seed: i
 class Hasty(PathVector):
     """A table that takes a longer path as soon as it hears of one."""
 
-    def _is_followed(self) -> bool:
+    def _is_transit(self) -> bool:
         return False
 
 

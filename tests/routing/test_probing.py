@@ -13,7 +13,7 @@ from smeg.config.values import PublicEndpoint
 from smeg.edges.system.dialling import Dialling
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, PATIENCE, Probing
+from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing
 from tests.builders import QUICK
 from tests.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
@@ -77,7 +77,7 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
 
 def reaches(*targets: PublicEndpoint) -> bool:
     attempt = Dialling(targets, 0)
-    wait_for("the attempt ends", attempt.look, PATIENCE)
+    wait_for("the attempt ends", attempt.poll, TIMEOUT)
     attempt.close()
     return attempt.reached
 

@@ -20,9 +20,9 @@ from smeg.documents.keys import NodeKey
 from smeg.model.load_sharing import DEFAULT, part_of
 from smeg.model.paths import Advertisement, Hop, MeshPath
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
-from smeg.routing.core import STANDS
+from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD
-from smeg.routing.received_advertisements import AFTER_START, BACK
+from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
 from smeg.routing.routed_mesh import APART
 from tests.builders import QUICK, WALL, grant
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, bridging, chain, forge
@@ -155,7 +155,7 @@ def test_when_a_bridge_dies_what_lies_behind_it_is_not_reached_until_it_is_back(
     assert world.daemons["one"].vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
     world.daemons["bc"].alive = True
     world.settle()
-    world.wait(BACK)
+    world.wait(AFTER_RETURN)
     assert len(world.daemons["one"].vias(world["a"])) == 3
 
 
@@ -172,8 +172,8 @@ def test_what_a_bridge_offered_before_it_was_away_counts_once_it_had_time_to_wit
     assert one.vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
     world.wait(AFTER_START)
     assert one.vias(world["a"]).keys() == {overlay_prefix(world["b"].id)}
-    assert one.table.next_deadline() == pytest.approx(back_at + BACK, abs=2 * APART)
-    world.wait(BACK - AFTER_START)
+    assert one.table.next_deadline() == pytest.approx(back_at + AFTER_RETURN, abs=2 * APART)
+    world.wait(AFTER_RETURN - AFTER_START)
     assert len(one.vias(world["a"])) == 3
 
 
@@ -209,7 +209,7 @@ def test_a_bridge_that_starts_takes_no_longer_way_than_it_offers_before_that_can
     world.annexes[a][bridge.key] = advertised
     world.settle()
     assert beyond not in bridge.vias(world["b"])
-    world.wait(STANDS + HOLD)
+    world.wait(WITHDRAWN_WITHIN + HOLD)
     assert bridge.vias(world["b"])[beyond] == world.daemons["bd"].key
 
 

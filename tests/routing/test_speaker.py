@@ -54,7 +54,7 @@ def test_a_bridge_that_changes_what_it_says_is_judged_as_one_that_says_it_for_th
         stands = {one.label: one for one in chosen + data.draw(st.lists(st.sampled_from(false), max_size=2))}
         anew = Speaker(mesh, member.key, VERIFIER)
         for speaker in (before, anew):
-            speaker.look(member, stands, overlays, here, WALL, float(moment))
+            speaker.check(member, stands, overlays, here, WALL, float(moment))
         assert before.advertisements == anew.advertisements
         assert before.until == anew.until
         assert before.problem == anew.problem

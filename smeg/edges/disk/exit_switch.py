@@ -29,9 +29,9 @@ def write_switch(folder: Path, switch: ExitSwitch) -> None:
     write_file(folder / _FILE, orjson.dumps(asdict(switch)) + b"\n", PRIVATE_FILE)
 
 
-def _checked(said: object) -> ExitSwitch:
+def _checked(fields: object) -> ExitSwitch:
     """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
-    match said:
+    match fields:
         case {
             "use": bool() | None as use,
             "node": str(node),

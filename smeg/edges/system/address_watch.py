@@ -19,7 +19,7 @@ class AddressWatch:
             self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE)
             self._socket.setblocking(False)
             self._socket.bind((0, _GROUPS))
-        self._told = bytearray(1)
+        self._buffer = bytearray(1)
         """A buffer of one byte for notifications, because their content is not used. `changed` is called whenever the
         gossip thread wakes, and a buffer for whole notifications would cost more."""
 
@@ -35,7 +35,7 @@ class AddressWatch:
         found = False
         for _ in range(_READ_AT_ONCE):
             try:
-                self._socket.recv_into(self._told)
+                self._socket.recv_into(self._buffer)
             except BlockingIOError:
                 break
             except OSError:

@@ -22,7 +22,7 @@ class Dialling:
         for target in targets:
             self._dial(target, mark)
 
-    def look(self) -> bool:
+    def poll(self) -> bool:
         """Check the connections. Returns whether the attempt is over: one has been established, or all have failed."""
         if self._sockets and not self.reached:
             poller = select.poll()

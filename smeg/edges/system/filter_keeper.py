@@ -1,7 +1,7 @@
 """Keeps the packet filters of this host open for what it forwards for members of one mesh.
 
 A filter that drops what no rule accepts gets rules of ours at its beginning, and firewalld a policy. If a filter's own
-rules name the interface of the mesh, it is left alone: its owner has decided. Other programs load their filters anew at
+rules name the interface of the mesh, it is left alone: its owner has decided. Other programs reload their filters at
 any time, so `keep` has to be called again and again. It costs next to nothing while no filter has changed.
 """
 
@@ -25,9 +25,9 @@ from smeg.errors import Problem
 from smeg.model.forwarding import NOTHING, Need
 
 MOST_ROUNDS = 3
-"""Of reading the filters and changing them; then the next `keep` goes on."""
+"""attempts to read and change the filters in one call of `keep`."""
 State = tuple[int, str]
-"""Of all filters: equal while none has changed."""
+"""A fingerprint of all filters. It stays equal while none has changed."""
 Routed = Mapping[str, frozenset[IPv6Network]]
 """The networks that are reached through each mesh interface."""
 
@@ -65,9 +65,9 @@ class FilterKeeper:
                     self._shared.change_policy(self._interface, NOTHING)
 
     def _change(self, need: Need) -> tuple[State, list[FilterChain]]:
-        """Have the rules that are needed, and no others of ours. Gives the filters as they are then.
+        """Have the rules that are needed, and no others of ours. Returns the filters as they are then.
 
-        Somebody may load a filter anew at the same moment. So nothing counts as done that was not read afterwards."""
+        Somebody may reload a filter at the same moment. So nothing counts as done that was not read afterwards."""
         interfaces = {name for _, name in socket.if_nameindex()}
         self._added = need != NOTHING
         for _ in range(MOST_ROUNDS):
@@ -75,7 +75,7 @@ class FilterKeeper:
             commands = [each for chain in chains for each in _changes(chain, self._interface, need, interfaces)]
             if not commands:
                 break
-            # A filter that was loaded anew has given the numbers of our rules to others.
+            # A filter that was reloaded has given the numbers of our rules to others.
             if _state(self._family) == state:
                 for command in commands:
                     run(command)

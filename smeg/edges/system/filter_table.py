@@ -19,7 +19,7 @@ class FilterTable:
         self._rules = ""
         self._error = ""
         self._listed = ""
-        """The table as nftables listed it at the last look."""
+        """The table as nftables listed it at the last check."""
         self._generation = 0
 
     def text(self, rules: str) -> str:

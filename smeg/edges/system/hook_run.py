@@ -42,7 +42,7 @@ class HookRun:
         self._until = now + limit
         self._program = ""
         self._running: subprocess.Popen[bytes] | None = None
-        self._said = b""
+        self._output = b""
         self._begin()
 
     @property
@@ -72,7 +72,7 @@ class HookRun:
         if not self._commands:
             return
         words = self._commands.popleft().words
-        self._program, self._said = words[0], b""
+        self._program, self._output = words[0], b""
         try:
             self._running = subprocess.Popen(
                 words,
@@ -94,10 +94,10 @@ class HookRun:
         assert running.stdout is not None
         with suppress(BlockingIOError):
             for _ in range(READS):
-                said = os.read(running.stdout.fileno(), READ)
-                if not said:
+                output = os.read(running.stdout.fileno(), READ)
+                if not output:
                     return False
-                self._said = (self._said + said)[-KEPT:]
+                self._output = (self._output + output)[-KEPT:]
         return True
 
     def _end(self, running: subprocess.Popen[bytes], status: int | None) -> None:
@@ -108,9 +108,10 @@ class HookRun:
         if status is None:
             self._fail(f"did not end within {self._limit:g} s, and was killed")
         elif status:
-            said = " ".join("".join(c if c.isprintable() else " " for c in self._said.decode(errors="replace")).split())
+            printable = "".join(c if c.isprintable() else " " for c in self._output.decode(errors="replace"))
+            output = " ".join(printable.split())
             how = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
-            self._fail(f"{how}: {said}" if said else how)
+            self._fail(f"{how}: {output}" if output else how)
 
     def _fail(self, why: str) -> None:
         message = f"{self.hook}: {self._program} {why}"

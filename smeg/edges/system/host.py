@@ -74,9 +74,9 @@ def _read(path: Path) -> str:
 
 def _links(addresses: Iterable[str]) -> tuple[str, ...]:
     """The interfaces that have these addresses of this host."""
-    told = set(addresses)
-    four = {each.interface for each in ipv4_addresses() if str(each.address) in told}
-    return tuple(sorted(four | {each.interface for each in ipv6_addresses() if str(each.address) in told}))
+    published = set(addresses)
+    four = {each.interface for each in ipv4_addresses() if str(each.address) in published}
+    return tuple(sorted(four | {each.interface for each in ipv6_addresses() if str(each.address) in published}))
 
 
 def _has_capability(number: int) -> bool:
@@ -171,7 +171,7 @@ def _unasked(name: str, serves: Iterable[str]) -> str:
         found = {endpoint.host for endpoint in resolve(name, 1, RESOLVE_SECONDS)}
     except LocalError as error:
         return error.problem.message
-    known = {place.rpartition(":")[0].strip("[]") for place in serves}
+    known = {endpoint.rpartition(":")[0].strip("[]") for endpoint in serves}
     return "" if found & known else f"{name} is {' and '.join(sorted(found))} there"
 
 

@@ -85,17 +85,17 @@ def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
 def leads_to_nobody(interface: str) -> bool:
     """Whether an interface is a tunnel, or a bridge that only connects containers or virtual machines. Other hosts
     cannot connect to its addresses. False if /sys has no information."""
-    place = _NET / interface
-    if (place / "bridge").is_dir():
-        return not any(_is_hardware(port.name) for port in _entries(place / "brif"))
-    return (place / "tun_flags").exists() or (_read(place / "type") in _TUNNELS and not (place / "device").exists())
+    folder = _NET / interface
+    if (folder / "bridge").is_dir():
+        return not any(_is_hardware(port.name) for port in _entries(folder / "brif"))
+    return (folder / "tun_flags").exists() or (_read(folder / "type") in _TUNNELS and not (folder / "device").exists())
 
 
 def _is_hardware(port: str) -> bool:
     """Whether a port of a bridge leads out of this host: a network card, or a bond or VLAN on one."""
-    place = _NET / port
-    below = [entry.name.removeprefix("lower_") for entry in _entries(place) if entry.name.startswith("lower_")]
-    return (place / "device").exists() or any((_NET / name / "device").exists() for name in below)
+    folder = _NET / port
+    below = [entry.name.removeprefix("lower_") for entry in _entries(folder) if entry.name.startswith("lower_")]
+    return (folder / "device").exists() or any((_NET / name / "device").exists() for name in below)
 
 
 def _entries(folder: Path) -> list[Path]:

@@ -20,11 +20,11 @@ class Knocks:
     def __init__(self) -> None:
         self._sockets: dict[socket.AddressFamily, socket.socket] = {}
 
-    def send(self, packet: bytes, places: Iterable[Endpoint]) -> None:
-        for place in places:
+    def send(self, packet: bytes, endpoints: Iterable[Endpoint]) -> None:
+        for endpoint in endpoints:
             with suppress(OSError):
-                family = socket.AF_INET6 if ":" in place.host else socket.AF_INET
-                self._open(family).sendto(packet, (place.host, place.port))
+                family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
+                self._open(family).sendto(packet, (endpoint.host, endpoint.port))
 
     def answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers that have arrived since the last call, each with its source."""

@@ -36,18 +36,18 @@ class MlKemProcess:
 
     def __call__(self, question: bytes) -> bytes:
         with self._one_at_a_time:
-            if self._works and not (said := self._ask(question)):
+            if self._works and not (reply := self._ask(question)):
                 # The process has ended, or was never started.
                 self._start()
-                said = self._ask(question)
-                self._works = bool(said)
+                reply = self._ask(question)
+                self._works = bool(reply)
             if not self._works:
                 return answer(question)
-        if said == _LACKS:
+        if reply == _LACKS:
             raise lacking()
-        if said == _REFUSED:
+        if reply == _REFUSED:
             raise ValueError("ML-KEM-768 has no answer to this")
-        return said[1:]
+        return reply[1:]
 
     def _ask(self, question: bytes) -> bytes:
         """The answer of the process; empty if it does not run, or fails."""
@@ -55,8 +55,8 @@ class MlKemProcess:
             return b""
         with suppress(OSError):
             self._connection.send(question)
-            if said := self._connection.recv(1 + LONGEST):
-                return said
+            if reply := self._connection.recv(1 + LONGEST):
+                return reply
         self.close()
         return b""
 
@@ -90,10 +90,10 @@ def main() -> None:
     # `recv` returns nothing when the daemon has closed its end, and raises a timeout after `LINGERS`.
     with suppress(OSError):
         while question := asked.recv(LONGEST):
-            asked.send(_said(question))
+            asked.send(_reply_to(question))
 
 
-def _said(question: bytes) -> bytes:
+def _reply_to(question: bytes) -> bytes:
     try:
         return _ANSWERED + answer(question)
     except ValueError:

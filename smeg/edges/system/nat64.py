@@ -38,9 +38,9 @@ def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
     """The IPv6 address for an IPv4 address behind a translator (RFC 6052, section 2.2)."""
     octets = bytearray(prefix.network_address.packed)
     # Bits 64 to 71 stay zero.
-    free = (place for place in range(prefix.prefixlen // 8, 16) if place != 8)
-    for place, octet in zip(free, address.packed, strict=False):
-        octets[place] = octet
+    free = (position for position in range(prefix.prefixlen // 8, 16) if position != 8)
+    for position, octet in zip(free, address.packed, strict=False):
+        octets[position] = octet
     return IPv6Address(bytes(octets))
 
 

@@ -102,23 +102,23 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
         if kind in seen:
             continue
         seen.add(kind)
-        said = run([path, "-t", "filter"])
-        if not said.worked:
-            unreadable.append(said.error)
+        listing = run([path, "-t", "filter"])
+        if not listing.worked:
+            unreadable.append(listing.error)
             continue
-        chains += _of_iptables(program, said.output)
-        if "nf_tables" in said.output.partition("\n")[0]:
+        chains += _of_iptables(program, listing.output)
+        if "nf_tables" in listing.output.partition("\n")[0]:
             # This variant of iptables stores its rules in nftables. Only iptables itself may change them, or it cannot
             # read them any more.
             tables.add("ip filter" if family == 4 else "ip6 filter")
     if found("nft"):
-        said = run(["nft", "-j", "list", "ruleset"])
-        if said.worked:
+        listing = run(["nft", "-j", "list", "ruleset"])
+        if listing.worked:
             chains += [
-                each for each in _of_nftables(said.output, families) if each.name.rpartition(" ")[0] not in tables
+                each for each in _of_nftables(listing.output, families) if each.name.rpartition(" ")[0] not in tables
             ]
         else:
-            unreadable.append(said.error)
+            unreadable.append(listing.error)
     return [chain for chain in chains if chain.hook in hooks], unreadable
 
 
@@ -134,17 +134,17 @@ def _of_nftables(listed: str, families: Collection[int]) -> Iterator[FilterChain
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     for rule in (entry["rule"] for entry in entries if "rule" in entry):
         text = orjson.dumps(rule.get("expr") or []).decode()
-        rules[_place(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
+        rules[_chain_name(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
     ignored = {"ip"} if 4 not in families else {"ip6"} if 6 not in families else set()
     for chain in (entry["chain"] for entry in entries if "chain" in entry):
         if chain.get("type") != "filter" or chain["family"] in ignored or chain["table"].startswith(OWN_TABLES):
             continue
-        name = _place(chain, chain["name"])
-        reached = _reached(name, rules, partial(_place, chain))
+        name = _chain_name(chain, chain["name"])
+        reached = _reached(name, rules, partial(_chain_name, chain))
         yield FilterChain("nft", name, chain["hook"], chain.get("policy", "accept"), tuple(rules[name]), reached)
 
 
-def _place(table: Mapping[str, Any], chain: str) -> str:
+def _chain_name(table: Mapping[str, Any], chain: str) -> str:
     return f"{table['family']} {table['table']} {chain}"
 
 

@@ -44,10 +44,10 @@ class Passage:
 
     def ufw(self) -> str:
         """The command for ufw. Empty for `answers`, because ufw itself accepts them."""
-        ways = [f"in on {self.inward.replace('*', '+')}"] if self.inward else []
-        ways += [f"out on {self.outward.replace('*', '+')}"] if self.outward else []
-        ways += [f"from {self.source}"] if self.source else []
-        return "" if self.answers else " ".join(["ufw route allow", *ways])
+        conditions = [f"in on {self.inward.replace('*', '+')}"] if self.inward else []
+        conditions += [f"out on {self.outward.replace('*', '+')}"] if self.outward else []
+        conditions += [f"from {self.source}"] if self.source else []
+        return "" if self.answers else " ".join(["ufw route allow", *conditions])
 
     def without_comment(self) -> Passage:
         """The same rule without its comment, for commands that the user types."""

@@ -35,7 +35,7 @@ class PortMappings:
         seconds that is requested. The router may grant less."""
         self._nonce = nonce
         self._lease = lease
-        self._place: tuple[str, str] | None = None
+        self._network: tuple[str, str] | None = None
         """The addresses of the router and of this host in its network."""
         self._openers: list[PortOpener] = []
         """The clients for each protocol. The one that worked last is the first."""
@@ -74,9 +74,9 @@ class PortMappings:
         router = default_router()
         if router is None:
             raise LocalError(_CODE, "this host has no default route by IPv4, and so no router to ask for ports", _HINT)
-        place = router, own_address(router)
-        if place != self._place:
-            self._place = place
+        network = router, own_address(router)
+        if network != self._network:
+            self._network = network
             self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
             self._opened.clear()
 

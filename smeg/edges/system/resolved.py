@@ -107,12 +107,12 @@ class Registration:
         if status is None:
             self._running.kill()
         # The process has ended, and its pipe holds all of its output, so this does not block.
-        said = self._running.communicate()[1][:300].decode(errors="replace")
+        errors = self._running.communicate()[1][:300].decode(errors="replace")
         self._running = None
         if status is None:
             self._fail(f"{PROGRAM} did not end within {PATIENCE:g} s")
         elif status:
-            self._fail(" ".join("".join(letter if letter.isprintable() else " " for letter in said).split()))
+            self._fail(" ".join("".join(letter if letter.isprintable() else " " for letter in errors).split()))
 
     def _fail(self, why: str) -> None:
         message = f"cannot make systemd-resolved ask this node for names ({self._interface}): {why}"

@@ -41,7 +41,7 @@ class ResolvedLinks:
         self._links: dict[str, _Link] = {}
         """By mesh id."""
         self._running: tuple[Registration, _Link] | None = None
-        self._look_at = 0.0
+        self._check_at = 0.0
 
     @property
     def problems(self) -> tuple[Problem, ...]:
@@ -55,7 +55,7 @@ class ResolvedLinks:
     def add(self, mesh: str, interface: str, domains: tuple[str, ...]) -> None:
         """Register these domains for this interface from now on. See `Registration`."""
         self._links[mesh] = _Link(interface, domains)
-        self._look_at = 0.0
+        self._check_at = 0.0
 
     def remove(self, mesh: str) -> None:
         self._links.pop(mesh, None)
@@ -71,16 +71,16 @@ class ResolvedLinks:
             registration.close()
             failed = link.problem = registration.problem
             link.try_again_at = now + TRY_AGAIN
-            self._running, self._look_at = None, 0.0
-        if now >= self._look_at:
-            self._look_at = now + LOOK_EVERY
+            self._running, self._check_at = None, 0.0
+        if now >= self._check_at:
+            self._check_at = now + LOOK_EVERY
             self._begin(server, now)
         return failed
 
     def next_deadline(self, now: float) -> float | None:
         if self._running is not None:
             return now + WATCH_EVERY
-        return self._look_at if self._links else None
+        return self._check_at if self._links else None
 
     def close(self) -> None:
         if self._running is not None:

@@ -106,9 +106,9 @@ class Resolver:
         seconds."""
         return self._pings.answers() if self._pings is not None else []
 
-    def knock(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
+    def knock(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send a UDP packet to these endpoints, from another port than WireGuard's."""
-        self._knocks.send(packet, places)
+        self._knocks.send(packet, endpoints)
 
     def answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to `knock` since the last call, each with its source."""
@@ -205,8 +205,8 @@ class Resolver:
             self._notify()
 
     def _routed(self, endpoint: Endpoint, now: float) -> bool:
-        looked, found = self._routes.get(endpoint, (-ROUTE_KEEP, False))
-        if now - looked >= ROUTE_KEEP:
+        checked_at, found = self._routes.get(endpoint, (-ROUTE_KEEP, False))
+        if now - checked_at >= ROUTE_KEEP:
             found = reachable(endpoint)
             self._routes[endpoint] = (now, found)
             if len(self._routes) > MOST:

@@ -147,8 +147,8 @@ class Systemd:
         if _asked("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
             return None
         run = _asked("show", "--property=InvocationID", "--value", self._unit)
-        said = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")).stdout
-        return why_ended(said, f"systemd reports that {self._name} has failed", self.log)
+        output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")).stdout
+        return why_ended(output, f"systemd reports that {self._name} has failed", self.log)
 
 
 class Background:
@@ -209,14 +209,14 @@ class Background:
         """See `Systemd.ended`."""
         if self._process is None or self._process.poll() is None:
             return None
-        said = self._file.read_bytes()[self._begins :].decode(errors="replace")
-        return why_ended(said, f"{NAME} stopped immediately", self.log)
+        output = self._file.read_bytes()[self._begins :].decode(errors="replace")
+        return why_ended(output, f"{NAME} stopped immediately", self.log)
 
 
-def why_ended(said: str, otherwise: str, log: str) -> Problem:
+def why_ended(output: str, otherwise: str, log: str) -> Problem:
     """The problem in the last lines of the program's output, or `otherwise` if it ends without an error message. `log`
     is the command that shows more."""
-    found = _ERROR.search(said)
+    found = _ERROR.search(output)
     message, hint = found.groups() if found is not None else (otherwise, None)
     return Problem("start-failed", f"{NAME} did not start: {message}", hint or f"see `{log}`")
 
@@ -307,8 +307,10 @@ def _write(path: Path, text: str) -> None:
 def _systemctl(*argv: str) -> None:
     done = _run(("systemctl", *argv))
     if done.returncode:
-        said = " ".join(done.stderr.split()) or f"exit status {done.returncode}"
-        raise LocalError("systemctl-failed", f"systemctl {' '.join(argv)} failed: {said}", "see `journalctl --catalog`")
+        output = " ".join(done.stderr.split()) or f"exit status {done.returncode}"
+        raise LocalError(
+            "systemctl-failed", f"systemctl {' '.join(argv)} failed: {output}", "see `journalctl --catalog`"
+        )
 
 
 def _asked(*argv: str) -> str:

@@ -19,11 +19,11 @@ LOOK_EVERY = 0.05
 
 def notify(state: str) -> None:
     """Send a state. Does nothing if no service manager listens."""
-    place = os.environ.get("NOTIFY_SOCKET", "")
-    if place.startswith(("/", "@")):
+    path = os.environ.get("NOTIFY_SOCKET", "")
+    if path.startswith(("/", "@")):
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
             # `@` stands for the zero byte at the beginning of the name of an abstract socket.
-            sender.connect(f"\0{place[1:]}" if place.startswith("@") else place)
+            sender.connect(f"\0{path[1:]}" if path.startswith("@") else path)
             sender.sendall(state.encode())
 
 

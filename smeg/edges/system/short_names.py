@@ -108,4 +108,4 @@ def _addresses(name: str) -> tuple[object, ...] | None:
         return () if error.errno in _NO_SUCH_NAME else None
     except (OSError, UnicodeError):
         return ()
-    return tuple(ip_address(str(place[0]).partition("%")[0]) for *_, place in found)
+    return tuple(ip_address(str(address[0]).partition("%")[0]) for *_, address in found)

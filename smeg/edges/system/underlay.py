@@ -106,25 +106,25 @@ def reachable(endpoint: Endpoint) -> bool:
     return source_address(endpoint) is not None
 
 
-def connect(place: Endpoint, seconds: float) -> socket.socket:
+def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
     """Open a TCP connection. A host that has only IPv6 reaches IPv4 addresses through a NAT64. Raises `OSError`."""
     try:
-        return _connection(place, seconds)
+        return _connection(endpoint, seconds)
     except OSError as error:
         if error.errno != errno.ENETUNREACH:
             raise
         prefixes = nat64.prefixes(nat64_addresses())
         with suppress(LocalError):
-            for literal in resolve(place.host, place.port):
+            for literal in resolve(endpoint.host, endpoint.port):
                 for host in nat64.reached_at(literal.host, prefixes):
-                    return _connection(Endpoint(host, place.port), seconds)
+                    return _connection(Endpoint(host, endpoint.port), seconds)
         raise
 
 
-def _connection(place: Endpoint, seconds: float) -> socket.socket:
+def _connection(endpoint: Endpoint, seconds: float) -> socket.socket:
     """A TCP connection that does not go through a mesh. Raises `OSError`."""
     failure = OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
-    for family, kind, protocol, _, address in socket.getaddrinfo(place.host, place.port, type=socket.SOCK_STREAM):
+    for family, kind, protocol, _, address in socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM):
         one = socket.socket(family, kind, protocol)
         try:
             with suppress(PermissionError):

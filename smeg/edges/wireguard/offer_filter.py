@@ -1,4 +1,4 @@
-"""The rules of nftables for what this host offers to members: the way to the internet, and networks behind it."""
+"""The rules of nftables for what this host offers to members: the internet, and networks behind it."""
 
 from __future__ import annotations
 

@@ -99,8 +99,8 @@ class Routes:
         rules = _needed(index, addresses, used, gossip_ports, behind)
         if not rules:
             return True
-        astray, table = _astray(self._dump(), addresses)
-        return not astray and rules | (overlay_rules() if table == OVERLAY_TABLE else set()) <= set(self._rules())
+        misplaced, table = _misplaced(self._dump(), addresses)
+        return not misplaced and rules | (overlay_rules() if table == OVERLAY_TABLE else set()) <= set(self._rules())
 
     def apply(self, name: str, index: int, operation: AddRoute | RemoveRoute) -> None:
         """Add or remove a route, unless that is done already. Call `settle` afterwards."""
@@ -111,21 +111,21 @@ class Routes:
                 if operation.table is not Table.MAIN:
                     self._check_tables(name)
                 with explained(f"add the route {prefix}", name, ignored=(errno.EEXIST,)):
-                    self._ip.route("append", **_place(index, number, prefix))
+                    self._ip.route("append", **_route(index, number, prefix))
             case RemoveRoute():
                 numbers = (MAIN_TABLE, OVERLAY_TABLE) if number == MAIN_TABLE else (number,)
                 metrics = (
                     (NARROW_METRIC, METRIC) if self._narrowed & {(each, prefix) for each in numbers} else (METRIC,)
                 )
-                for place in (_place(index, each, prefix, metric) for metric in metrics for each in numbers):
+                for route in (_route(index, each, prefix, metric) for metric in metrics for each in numbers):
                     with explained(f"remove the route {prefix}", name, ignored=(errno.ESRCH,)):
-                        self._ip.route("del", **place)
+                        self._ip.route("del", **route)
 
     def narrow(self, name: str, index: int, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Limit the size of packets that take certain routes, in bytes. For each, a route with a lower metric and an
         MTU is added."""
         routes = [message for message in self._dump() if message.get_attr("RTA_OIF") == index]
-        there = {
+        existing = {
             (message.get_attr("RTA_TABLE"), _destination(message)): _size(message)
             for message in routes
             if message.get_attr("RTA_PRIORITY") == NARROW_METRIC
@@ -135,13 +135,13 @@ class Routes:
             (OVERLAY_TABLE if apart and table is Table.MAIN else _number(table, index), prefix): size
             for (table, prefix), size in sizes.items()
         }
-        for place in [place for place, size in there.items() if wanted.get(place) != size]:
-            with explained(f"remove the route {place[1]}", name, ignored=(errno.ESRCH,)):
-                self._ip.route("del", **_place(index, *place, NARROW_METRIC))
-        for place, size in wanted.items():
-            if there.get(place) != size:
-                with explained(f"set the MTU of the route {place[1]}", name, ignored=(errno.EEXIST,)):
-                    self._ip.route("append", metrics={"mtu": size}, **_place(index, *place, NARROW_METRIC))
+        for route in [route for route, size in existing.items() if wanted.get(route) != size]:
+            with explained(f"remove the route {route[1]}", name, ignored=(errno.ESRCH,)):
+                self._ip.route("del", **_route(index, *route, NARROW_METRIC))
+        for route, size in wanted.items():
+            if existing.get(route) != size:
+                with explained(f"set the MTU of the route {route[1]}", name, ignored=(errno.EEXIST,)):
+                    self._ip.route("append", metrics={"mtu": size}, **_route(index, *route, NARROW_METRIC))
         self._narrowed = set(wanted)
 
     def settle(
@@ -157,24 +157,24 @@ class Routes:
         `addresses` are those of the interface with this `index`. Rules that all interfaces share are handled too."""
         with _settling:
             routes = self._dump()
-            astray, table = _astray(routes, addresses)
-            for message in astray:
+            misplaced, table = _misplaced(routes, addresses)
+            for message in misplaced:
                 size = {"metrics": {"mtu": _size(message)}} if _size(message) else {}
                 with explained("move a route", "policy routing", ignored=(errno.EEXIST, errno.ENODEV)):
-                    self._ip.route("append", **{**_place_of(message), "table": table}, **size)
-            used = {message.get_attr("RTA_TABLE") for message in routes} | ({table} if astray else set())
+                    self._ip.route("append", **{**_route_of(message), "table": table}, **size)
+            used = {message.get_attr("RTA_TABLE") for message in routes} | ({table} if misplaced else set())
             self._settle_rules(index, addresses, used, gossip_ports, behind)
-            for message in astray:
+            for message in misplaced:
                 with explained("move a route", "policy routing", ignored=(errno.ESRCH, errno.ENODEV)):
-                    self._ip.route("del", **_place_of(message))
-            if astray and table == MAIN_TABLE:
+                    self._ip.route("del", **_route_of(message))
+            if misplaced and table == MAIN_TABLE:
                 self._settle_rules(index, addresses, used - {OVERLAY_TABLE}, gossip_ports, behind)
 
     def tidy(self) -> None:
         """Remove the rules that lead to tables without routes."""
         with _settling:
             used = {message.get_attr("RTA_TABLE") for message in self._dump()}
-            for rule in sorted(self._rules(), key=_turn, reverse=True):
+            for rule in sorted(self._rules(), key=_order, reverse=True):
                 if (rule.table if rule.table not in (0, MAIN_TABLE) else UNMARKED_TABLE) not in used:
                     self._remove(rule)
 
@@ -183,7 +183,7 @@ class Routes:
         for message in self._dump():
             if message.get_attr("RTA_TABLE") == UNMARKED_TABLE and message["dst_len"] <= SPLIT_EXIT:
                 with explained("remove a default route", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
-                    self._ip.route("del", **_place_of(message))
+                    self._ip.route("del", **_route_of(message))
 
     def _settle_rules(
         self,
@@ -194,13 +194,13 @@ class Routes:
         behind: tuple[IPv6Network, ...],
     ) -> None:
         """`used` are the tables that have routes."""
-        there = self._rules()
+        existing = self._rules()
         wanted = _needed(index, addresses, used, gossip_ports, behind)
-        for rule in sorted(wanted - set(there), key=_turn):
+        for rule in sorted(wanted - set(existing), key=_order):
             with explained(f"add the rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):
                 self._ip.rule("add", **rule.attributes())
         kept: set[Rule] = set()
-        for rule in sorted(there, key=_turn, reverse=True):
+        for rule in sorted(existing, key=_order, reverse=True):
             if rule in kept or not (rule in wanted or _is_anothers(rule, index, used)):
                 self._remove(rule)
             kept.add(rule)
@@ -272,7 +272,7 @@ def _outside(addresses: tuple[IPv6Interface, ...]) -> list[IPv6Interface]:
     ]
 
 
-def _astray(routes: list[Any], addresses: tuple[IPv6Interface, ...]) -> tuple[list[Any], int]:
+def _misplaced(routes: list[Any], addresses: tuple[IPv6Interface, ...]) -> tuple[list[Any], int]:
     """The routes into meshes that are in the wrong table, and the number of the right table."""
     offered = [_destination(message) for message in routes if message.get_attr("RTA_TABLE") == UNMARKED_TABLE]
     # An exit offers `::/0`, which contains every address. Packets through it mostly have an address of the exit itself.
@@ -283,7 +283,7 @@ def _astray(routes: list[Any], addresses: tuple[IPv6Interface, ...]) -> tuple[li
     return [message for message in routes if message.get_attr("RTA_TABLE") == wrong], right
 
 
-def _turn(rule: Rule) -> tuple[bool, Rule]:
+def _order(rule: Rule) -> tuple[bool, Rule]:
     """The order in which rules are added. They are removed in the opposite order. So a mesh never takes packets that
     are not meant for it, not even for a moment. The rule to which others jump comes first, because a jump to a missing
     rule has no effect."""
@@ -297,7 +297,7 @@ def _is_anothers(rule: Rule, index: int, used: set[int]) -> bool:
     return rule.priority == OWN_RULE and rule.table != own_table(index) and rule.table in used
 
 
-def _place(index: int, number: int, prefix: IPv6Network, metric: int = METRIC) -> dict[str, Any]:
+def _route(index: int, number: int, prefix: IPv6Network, metric: int = METRIC) -> dict[str, Any]:
     """The attributes that identify a route."""
     return {
         "family": AF_INET6,
@@ -309,9 +309,9 @@ def _place(index: int, number: int, prefix: IPv6Network, metric: int = METRIC) -
     }
 
 
-def _place_of(message: Any) -> dict[str, Any]:
+def _route_of(message: Any) -> dict[str, Any]:
     index, number, metric = (message.get_attr(f"RTA_{name}") for name in ("OIF", "TABLE", "PRIORITY"))
-    return _place(index, number, _destination(message), metric)
+    return _route(index, number, _destination(message), metric)
 
 
 def _size(message: Any) -> int:
