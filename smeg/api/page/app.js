@@ -1,5 +1,6 @@
 // The page: gets data from the API, keeps it in a World, and shows it as a picture, a table, node details and events.
 
+import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
 import { Client, storeToken, storedToken } from "./client.js";
 import { showDetail, showEvents } from "./detail.js";
@@ -304,20 +305,10 @@ async function reload() {
   changed(later.length ? `${text}. These need a restart: ${later.join(", ")}` : text);
 }
 
-// Keyboard shortcuts, views, and the light and dark themes.
-
-const VIEWS = ["both", "picture", "table"];
-
-function nextView() {
-  const at = VIEWS.indexOf(document.body.dataset.view ?? "both");
-  document.body.dataset.view = VIEWS[(at + 1) % VIEWS.length];
-}
+// Keyboard shortcuts and buttons.
 
 function theme() {
-  const dark = matchMedia("(prefers-color-scheme: dark)").matches;
-  const now = document.documentElement.dataset.theme ?? (dark ? "dark" : "light");
-  document.documentElement.dataset.theme = now === "dark" ? "light" : "dark";
-  localStorage.setItem("smegmesh-theme", document.documentElement.dataset.theme);
+  toggleTheme();
   recolour();
 }
 
@@ -369,7 +360,7 @@ byId("zoom").addEventListener("click", (event) =>
   ]?.(),
 );
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
-matchMedia("(prefers-color-scheme: dark)").addEventListener("change", recolour);
+PREFERS_DARK.addEventListener("change", recolour);
 
 function restart(message) {
   storeToken("");
@@ -393,8 +384,7 @@ async function begin(token) {
 byId("dialog").addEventListener("cancel", (event) => {
   if (!client) event.preventDefault();
 });
-if (localStorage.getItem("smegmesh-theme"))
-  document.documentElement.dataset.theme = localStorage.getItem("smegmesh-theme");
+restoreTheme();
 detail();
 const token = storedToken();
 if (token) begin(token).catch((error) => restart(error.status === 401 ? "This token is wrong." : error.message));

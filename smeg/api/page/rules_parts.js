@@ -70,7 +70,7 @@ const STATES = [
 
 export function enforcing({ text, version, members, phones, gone, lost_by: lost = [] }) {
   if (text === null) return [];
-  const found = STATES.map(([state, colour, label]) => [members.filter((row) => row.state === state), colour, label]);
+  const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);
   const bar = parts.map(([rows, colour]) => {
     const part = h("span", { class: colour });
@@ -87,8 +87,8 @@ export function enforcing({ text, version, members, phones, gone, lost_by: lost 
     h(
       "dl",
       {},
-      parts.flatMap(([rows, colour, label]) => [
-        h("dt", { class: `state ${colour}` }, `${count(rows.length)} ${label}`),
+      parts.flatMap(([rows, colour, words]) => [
+        h("dt", { class: `state ${colour}` }, `${count(rows.length)} ${words}`),
         h("dd", {}, names(rows)),
       ]),
     ),
