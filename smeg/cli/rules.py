@@ -16,6 +16,7 @@ from smeg.cli.configuring import read_text
 from smeg.cli.parameters import duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options
 from smeg.cli.tables import Cell, clean, rows_of, show_rows, tell
+from smeg.decoding import UNDECODED
 from smeg.errors import LocalError
 
 pass_settings = click.make_pass_decorator(Settings, ensure=True)
@@ -127,7 +128,7 @@ def edit(settings: Settings, mesh: str, trial: int | None) -> int:
         file.write(before)
     while True:
         click.edit(filename=name)
-        text = read_text(name)
+        text = _text_of(name)
         if text == before:
             os.unlink(name)
             report("done", "nothing was changed")
@@ -235,8 +236,9 @@ def _mistakes(file: str, found: Mapping[str, Any]) -> None:
 
 
 def _text_of(file: str) -> str:
+    """Bytes that are not UTF-8 are replaced. They do no harm in comments, and are reported elsewhere."""
     try:
-        return read_text(file)
+        return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_text(file))
     except LocalError as error:
         hint = "name a file with rules, or - for standard input"
         raise LocalError(error.problem.code, error.problem.message, hint) from None

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from smeg.rules.access import Access, ResolvedRule, indexes
-from smeg.rules.entities import Entity, Kind, in_words, with_named_networks
+from smeg.rules.entities import Entity, in_words, with_named_networks
 from smeg.rules.reading import ALL
 from smeg.rules.services import EVERYTHING, Services, listed, united, without
 from smeg.rules.signed_rules import NO_RULES, SignedRules
@@ -85,7 +85,8 @@ def _destination_classes(before: Access, after: Access) -> Iterator[_Class]:
     """The destinations, grouped by the old and new rules that match them."""
     groups: defaultdict[tuple[tuple[int, ...], tuple[int, ...]], int] = defaultdict(int)
     for at, entity in enumerate(after.entities):
-        if entity.kind is Kind.INTERNET and not entity.via:
+        if not entity.via:
+            # No member enforces rules for another mesh, or for the internet if there is no exit.
             continue
         about = tuple(
             tuple(number for number, each in enumerate(access.resolved) if each.destinations >> at & 1)

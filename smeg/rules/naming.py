@@ -92,8 +92,9 @@ class _Names:
             self.moved.append(name)
 
     def _unknown(self, name: str) -> str:
-        tag = next((f"tag:{name}" for host in self._hosts if name in host.tags), "")
-        near = [tag] if tag else get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
+        near = [f"tag:{name}" for host in self._hosts if name in host.tags]
+        near += [ALL] if name in ("any", "everyone", "everybody") else []
+        near += get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
         meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
         return f"{name}: is no member, phone or group; {meant}"
 

@@ -25,7 +25,7 @@ from smeg.config.yaml_causes import BREAK
 from smeg.config.yaml_nodes import is_empty, line_of, plain
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.dns_labels import label
-from smeg.notation import truth
+from smeg.notation import shown, truth
 from smeg.rules.services import EVERYTHING, Service, Services, read_service, united
 
 MAX_TEXT = 256 * 1024
@@ -42,6 +42,13 @@ VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
 _NAMES = "a member, a group, tag:NAME, a network such as 192.168.1.0/24, all or internet"
 _PORTS = "ports such as 443, 8000-8100, 53/udp, ssh or icmp"
+_FOREIGN_FORMS = (
+    (r"\*", "did you mean all?"),
+    (r"group:(.+)", r"did you mean \1?"),
+    (r"([^:]+):([0-9]+)", r"did you mean \1, with `ports: \2`?"),
+    (r"([^.]+)(\.|\..+\..*)", r"did you mean \1?"),
+)
+"""Names as other programs write them, and the advice for each."""
 _RULE_KEYS, _TEST_KEYS = ("from", "to", "ports"), ("from", "to", "port", "reach")
 
 
@@ -181,6 +188,8 @@ class Reading(YamlReader):
         for name in entries.keys() - set(keys):
             near = get_close_matches(name.lower()[:40], keys, 1)
             expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
+            if name == "deny":
+                expected = "only `allow`, because everything else is refused"
             self.wrong(entries.pop(name)[0], where, f"has the unknown key {plain(name)}", expected)
         return entries
 
@@ -232,19 +241,23 @@ class Reading(YamlReader):
 def canonical_name(text: str) -> str:
     """The one form of a name that signed rules use. Raises `ValueError`."""
     name = text.strip()
+    if not name:
+        raise ValueError("is empty")
     if "," in name:
         raise ValueError(f"is a list without brackets (did you mean [{name}]?)")
+    if "\N{REPLACEMENT CHARACTER}" in name:
+        raise ValueError("has bytes that are not UTF-8 (save the file as UTF-8)")
     if re.match(r"[0-9a-fA-F.:]+(/|$)", name) and ("/" in name or ":" in name or name.count(".") == 3):
         try:
             return str(ip_network(name))
         except ValueError as error:
             raise ValueError(f"is no network: {error}") from error
     kind = next((kind for kind in PREFIXES if name.lower().startswith(kind)), "")
-    rest = name[len(kind) :]
-    if not kind and "." in rest:
-        # A phone can be called by the name of its peer, too.
-        return ".".join(map(label, rest.split(".", 1)))
-    return kind + label(rest)
+    for pattern, advice in _FOREIGN_FORMS if not kind else ():
+        if found := re.fullmatch(pattern, name):
+            raise ValueError(f"is {shown(name)} ({found.expand(advice)})")
+    # A phone can be called by the name of its peer, too.
+    return kind + label(name[len(kind) :]) if kind else ".".join(map(label, name.split(".", 1)))
 
 
 def read(text: str) -> Reading:

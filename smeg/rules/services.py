@@ -70,6 +70,12 @@ def read_service(text: str) -> Services:
 def _suggestion(word: str) -> str:
     if found := _PROTOCOL_FIRST.fullmatch(word):
         return f" (did you mean {found[2]}/{found[1]}?)"
+    if found := re.fullmatch(r"([0-9]{1,5}) ?[^\w ,] ?([0-9]{1,5})", word):
+        return f" (did you mean {found[1]}-{found[2]}?)"
+    if len(words := re.split("[, ]+", word[:80])) > 1:
+        return f" (did you mean [{', '.join(words)}]?)"
+    if word in ("*", "all", "any"):
+        return " (to allow all ports, leave this field out)"
     near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1)
     return f" (did you mean {near[0]}?)" if near else ""
 

@@ -95,6 +95,11 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the open connection ends", lambda: not open_connection.running, 10)
 
 
+def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
+    (team.ada.host.folder / "rules.yaml").write_bytes(f"# Büro{RULES}".encode("cp1252"))
+    assert "has no mistakes" in team.ada.cli("rules", "check", "rules.yaml").stderr
+
+
 def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
     assert team.web.daemon is not None
     team.web.daemon.kill9()

@@ -5,6 +5,7 @@ The mesh has 100 groups of 5, 50 or 300 members, and 200 rules, each of which le
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ipaddress import IPv6Network
@@ -27,10 +28,19 @@ LINK = "eth0"
 MESH = IPv6Network("fd53::/64")
 OWN = NodeKey(bytes(32))
 TRANSFERS, SECONDS = 11, 1
-REAL = 20
-"""real daemons."""
-SETTLE, POLL, TIMEOUT = 5.0, 0.01, 60.0
+REAL, VERSIONS = 20, 5
+"""real daemons, and the versions of rules that they get."""
+SETTLE, POLL, TIMEOUT = 5.0, 0.04, 60.0
 """seconds until the daemons are idle, between two polls, and at most."""
+WAIT_FOR_KERNEL = """
+import select, time
+from smeg.edges.system.host_watch import HostWatch
+watch = HostWatch()
+select.select(watch.descriptors, [], [], 120)
+print(time.monotonic())
+input()
+"""
+"""A program that prints when the tables of its host change. It ends later, so that its end costs no time meanwhile."""
 PORT = 5201
 """That of iperf3."""
 
@@ -50,7 +60,7 @@ def measure(count: int) -> Iterator[tuple[str, str]]:
     yield "table computed", _since(began)
     yield from _in_kernel(wanted)
     yield "speed of a connection through the mesh, beside that without rules", _through_mesh()
-    yield f"{REAL} daemons enforce new rules, and this is known", f"{_spreading():.2f} s"
+    yield from _spreading()
 
 
 def _text(groups: Mapping[str, Sequence[str]], client: str) -> str:
@@ -104,12 +114,20 @@ def _share(transfer: Callable[[], float], add: Callable[[], object], remove: Cal
     return f"{median(shares):.0f} % ({min(shares):.0f} to {max(shares):.0f})"
 
 
-def _spreading() -> float:
-    """The seconds from the command until the admin's daemon knows that all others enforce the rules."""
+def _spreading() -> Iterator[tuple[str, str]]:
+    """The time from the command until all kernels have new rules, and until the admin's daemon knows that."""
+    enforced, known = [], []
     with World() as world:
-        _, (admin, *_) = _daemons(world, REAL)
+        _, hosts = _daemons(world, REAL)
         time.sleep(SETTLE)
-        return _apply(admin, "allow: [{from: all, ports: ssh}]")
+        for port in range(1, VERSIONS + 1):
+            waiting = [host.converse([sys.executable, "-c", WAIT_FOR_KERNEL]) for host in hosts]
+            time.sleep(SETTLE)
+            began = time.monotonic()
+            known.append(_apply(hosts[0], f"allow: [{{from: all, ports: {port}}}]"))
+            enforced.append(max(float(each.communicate(b"\n")[0]) for each in waiting) - began)
+    for what, times in ((f"{REAL} daemons enforce new rules", enforced), ("the admin knows that", known)):
+        yield what, f"{median(times):.2f} s ({min(times):.2f} to {max(times):.2f})"
 
 
 def _daemons(world: World, count: int) -> tuple[Smegmesh, list[Host]]:

@@ -112,6 +112,7 @@ def test_another_mesh_is_named_when_it_gains_or_loses():
         "gained by 2001:db8::/32: everything on ada",
         "lost by mesh:work: everything on web",
     ]
+    assert all("mesh:work" not in change.destinations for change in differences(None, before, ENTITIES))
 
 
 def test_all_is_the_network_of_the_mesh_and_not_a_list_of_its_members():

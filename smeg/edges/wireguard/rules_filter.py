@@ -66,8 +66,10 @@ def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str | N
 
 
 def _set(name: str, elements: Collection[str]) -> str:
+    """With a size, the kernel need not pause to grow the set. When a set outgrows it, the table is replaced."""
+    size = 2 * len(elements) + 16
     kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"
-    return f"set {name} {{ type {kind}; elements = {{ {', '.join(sorted(elements))} }}; }}"
+    return f"set {name} {{ type {kind}; size {size}; elements = {{ {', '.join(sorted(elements))} }}; }}"
 
 
 def open_filter(interface: str) -> RulesFilter:
@@ -92,8 +94,8 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
         chains.append(_chain(name, [*_allowed(target, sources), "goto refused"]))
         towards += [f"ct original {_FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
     internet = f"to{len(chains) - 1}"
-    always = ["ct state vmap { invalid : drop, related : accept }", "meta l4proto ipv6-icmp jump measuring"]
-    measuring = [
+    errors = "ct state vmap { invalid : drop, related : accept }"
+    probes = [
         f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
         'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
     ]
@@ -106,7 +108,13 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
     ]
     gossip = [f"meta l4proto tcp ct original proto-dst {gossip_port} accept"] if gossip_port else []
     # A packet to another address has been diverted here: a query to a DNS server on the internet, for example.
-    here = [*gossip, "jump towards", f"ct status dnat goto {internet}", f"goto {own}"]
+    here = [
+        *gossip,
+        "meta l4proto ipv6-icmp jump probes",
+        "jump towards",
+        f"ct status dnat goto {internet}",
+        f"goto {own}",
+    ]
     arriving = [f'iifname != "{interface}" accept', "ct direction reply accept", *here]
     answering = [f'oifname != "{interface}" accept', "ct direction original accept", *here]
     passing = [
@@ -120,10 +128,10 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
             [
                 "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
                 _chain("refused", refused),
-                _chain("measuring", measuring),
+                _chain("probes", probes),
                 *sources.chains,
                 *chains,
-                _chain("towards", [*always, *towards]),
+                _chain("towards", [errors, *towards]),
                 _base("arriving", "input", arriving),
                 _base("answering", "output", answering),
                 _base("passing", "forward", passing),
