@@ -212,12 +212,14 @@ def routes(
     shared: Mapping[NodeKey, Collection[Share]],
     reached: Callable[[NodeKey], bool],
     before: Mapping[IPv4Network, NodeKey],
+    stopped: Container[NodeKey] = (),
 ) -> dict[IPv4Network, NodeKey]:
     """The member that leads to each network, and to each range.
 
     If several members lead there, a node stays with the one that it uses as long as it is reached. If two sites have
     the same network, packets to its plain addresses go to the site whose name comes first in the alphabet. The other
-    site never replaces this one, because other machines have these addresses there.
+    site never replaces this one, because other machines have these addresses there. Members whose daemon is `stopped`
+    may have no tunnels, so they are the last choice.
     """
     ranges = holders(shared)
     leading: dict[IPv4Network, list[NodeKey]] = {}
@@ -238,7 +240,8 @@ def routes(
     chosen = {}
     for network, nodes in leading.items():
         alive = [node for node in nodes if reached(node)]
-        if alive:
+        candidates = [node for node in alive if node not in stopped] or alive
+        if candidates:
             held = before.get(network)
-            chosen[network] = held if held in alive else alive[0]
+            chosen[network] = held if held in candidates else candidates[0]
     return chosen

@@ -86,7 +86,9 @@ class RoutingTable:
             case m.MembersChanged():
                 self._touch(message.mesh).received.members = message.members
             case m.LivenessChanged():
-                self._touch(message.mesh).received.set_pruned(message.pruned, now)
+                routed = self._touch(message.mesh)
+                routed.received.set_pruned(message.pruned, now)
+                routed.ipv4.set_down(message.down, now)
             case m.AnnexesChanged():
                 routed = self._touch(message.mesh)
                 routed.received.annexes = message.annexes
@@ -215,7 +217,7 @@ class RoutingTable:
             self._expiry_at = None
             return set(self._meshes)
         joined = filter(self._is_member, self._meshes.values())
-        return {routed.id for routed in joined if schedule.is_due(routed.received.next_check())}
+        return {routed.id for routed in joined if schedule.is_due(routed.next_check())}
 
     # Received advertisements.
 
@@ -230,7 +232,7 @@ class RoutingTable:
         routed.part = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.part, routed.policy.bridge)
         routed.update_statics(self._wall())
-        routed.update_ipv4(reached(self._policy.shares, self._lost), self._policy.ipv4)
+        routed.update_ipv4(reached(self._policy.shares, self._lost), self._policy.ipv4, now)
         changed = routed.received.update(routed.policy, overlays, self._grant, self._wall(), now)
         for node, advertisements in changed.items():
             self._table.receive(mesh, node, advertisements)

@@ -16,6 +16,9 @@ from smeg.model import ipv4, shares
 from smeg.model.members import Members, Ranks
 from smeg.model.shares import Share
 
+RESTART = 3.0
+"""seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
+quicker, and then no connection is reset."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
@@ -39,6 +42,13 @@ class MeshIpv4:
         """The numbers of the other members. Empty if this node has no address."""
         self._gateways: Mapping[IPv4Network, NodeKey] = {}
         """The member that leads to each shared network."""
+        self._down_since: dict[NodeKey, float] = {}
+        """The members whose daemon is down while their host is up."""
+        self.next_takeover: float | None = None
+        """When `update` has to be called again, because of such a member."""
+
+    def set_down(self, down: Collection[NodeKey], now: float) -> None:
+        self._down_since = {node: self._down_since.get(node, now) for node in down}
 
     def update(
         self,
@@ -48,6 +58,7 @@ class MeshIpv4:
         pruned: Collection[NodeKey],
         wanted: Collection[Share],
         needed: bool,
+        now: float,
     ) -> tuple[bool, bool]:
         """`wanted` are the networks that this node is to share now. `needed`: it needs an address in any case. Returns
         whether its annexes have to change, and whether the routes have."""
@@ -58,7 +69,12 @@ class MeshIpv4:
             self._choose_number(members, annexes)
         else:
             self.number, self._numbers = 0, {}
-        self._gateways = shares.routes(mesh.network, self._own, shared, lambda node: node not in pruned, self._gateways)
+        takeovers = {node: since + RESTART for node, since in self._down_since.items() if node in shared}
+        stopped = {node for node, at in takeovers.items() if at <= now}
+        self.next_takeover = min((at for at in takeovers.values() if at > now), default=None)
+        self._gateways = shares.routes(
+            mesh.network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
+        )
         return own != (self.number, self.shares), routed != (self._network, self._numbers, self._gateways)
 
     def _choose_ranges(

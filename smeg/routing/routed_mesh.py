@@ -89,10 +89,10 @@ class RoutedMesh:
         if statics != self._statics:
             self._statics, self._routes_sent = statics, False
 
-    def update_ipv4(self, wanted: Collection[Share], needed: bool) -> None:
+    def update_ipv4(self, wanted: Collection[Share], needed: bool, now: float) -> None:
         """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
         members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
-        own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed)
+        own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed, now)
         self.is_published &= not own_changed
         self._routes_sent &= not (own_changed or routes_changed)
 
@@ -101,6 +101,10 @@ class RoutedMesh:
         if DEFAULT in self.advertisements:
             return []
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
+
+    def next_check(self) -> float | None:
+        """When to update the advertisements and shared networks again, even if nothing is received."""
+        return min((at for at in (self.received.next_check(), self.ipv4.next_takeover) if at is not None), default=None)
 
     @property
     def may_expire(self) -> bool:

@@ -7,9 +7,11 @@ from ipaddress import IPv4Network
 import pytest
 
 from smeg import messages as m
+from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import Share
+from smeg.routing.mesh_ipv4 import RESTART
 from tests.builders import grant
 from tests.routing.routed_meshes import Daemon, Meshes
 
@@ -65,6 +67,27 @@ def test_a_network_that_the_host_has_lost_is_not_shared() -> None:
     gate.table.handle(m.NetworksLost(2, frozenset()), world.now)
     world.wait()
     assert through(world, one)[str(OFFICE)] == "gate"
+
+
+def test_a_twin_takes_over_from_a_daemon_that_is_down_for_longer_than_a_restart() -> None:
+    world = Meshes("a")
+    one, mesh = world.add("one", "a"), world["a"].id
+    gates = {world.add(name, "a", sharing(OFFICE), MAY).key for name in ("left", "right")}
+    world.settle()
+    world.wait()
+    (first,) = (route.via for route in one.routes[mesh].ipv4 if route.prefix == ipv4.mapped(OFFICE))
+
+    def changes(down: set[NodeKey], after: float) -> set[NodeKey]:
+        """The new gateways, `after` seconds from the start, while these daemons are down."""
+        one.table.handle(m.LivenessChanged(mesh, 99, 1, None, frozenset(), frozenset(down)), world.now + after)
+        sent = (each for each in one.table.settle(world.now + after) if isinstance(each, m.RoutesChanged))
+        return {route.via for each in sent for route in each.ipv4 if route.prefix == ipv4.mapped(OFFICE)}
+
+    assert changes({first}, 0) == set()
+    assert one.table.next_deadline() == world.now + RESTART
+    assert changes({first}, RESTART) == gates - {first}
+    assert changes(set(), 10) == set(), "the second one stays"
+    assert changes(gates, 20) | changes(gates, 30) == set(), "its tunnels may still work"
 
 
 @pytest.mark.parametrize("policy", [sharing(OFFICE), RoutePolicy(ipv4_for_all=True)])
