@@ -22,7 +22,7 @@ from smeg.schedule import Schedule
 
 BATCH, BATCH_INTERVAL = 32, 0.25
 """Handshakes that are started at a time, and seconds until the next ones."""
-WAIT = 1.5
+HIGHER_KEY_WAIT = 1.5
 """Seconds that the end with the higher key waits for the other to start."""
 WAIT_AFTER_START = 0.5
 """The same on a new interface: the others may have tried before it was ready."""
@@ -64,7 +64,7 @@ class HandshakeStarter:
         stats = self._interface.handshakes() or {}
         rerouted = unknown_to_relays(target.view.members, before, target.relayed, stats)
         direct = target.wireguard_keys(before.keys() - target.relayed.keys()).values()
-        self._moved |= {key for key in rerouted if has_session(stats.get(key))}
+        self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.open}
         # These tunnels have just tried a handshake through the relay, so WireGuard would wait before the next one.
         self._moved |= {key for key in direct if key in stats and stats[key].sent and not has_session(stats[key])}
         self._interface.drop((*rerouted, *self._moved))

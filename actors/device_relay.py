@@ -17,7 +17,7 @@ from smeg.model.device import Handshake
 LEARN_AGAIN, LEARN_SOON = 1.0, 0.05
 """seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
 comes from an unknown endpoint."""
-SOON, REST = 0.3, 20.0
+OFFLOAD_DELAY, REST = 0.3, 20.0
 """seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
 MOST_ANSWERS = 64
 
@@ -143,7 +143,7 @@ class Relay:
         """Receive the data of new sessions, before the ends know that they have one."""
         sessions = self._relaying.numbers()
         if sessions != self._sessions:
-            self._tells_at = self._tells_at or max(self._clock() + SOON, self._rests_until)
+            self._tells_at = self._tells_at or max(self._clock() + OFFLOAD_DELAY, self._rests_until)
             self._sessions = sessions
             port.take(sessions)
 

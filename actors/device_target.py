@@ -240,6 +240,11 @@ class Target:
         """The WireGuard keys of the members that are reached through a relay."""
         return set(self.wireguard_keys(self.relayed).values())
 
+    def relayed_by(self, relays: Container[bytes]) -> Iterable[bytes]:
+        """The WireGuard keys of the members that are reached through the relays with these WireGuard keys."""
+        keys = self.wireguard_keys({*self.relayed, *self.relayed.values()})
+        return (keys[member] for member, relay in self.relayed.items() if keys[relay] in relays)
+
     @property
     def read_by_relays(self) -> frozenset[NodeKey]:
         """The members whose packets relays have to decrypt."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from actors.descriptors import Descriptors
-from actors.device_handshakes import WAIT, WAIT_AFTER_START, HandshakeStarter
+from actors.device_handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
 from actors.device_measuring import Measuring
 from actors.device_relay import Relay
 from actors.device_target import Target, Underlay
@@ -19,7 +19,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.device.path_probes import PathProbes
 from smeg.device.trials import NOTICED, Trials, has_session
-from smeg.device.tunnel_repairs import strayed, uncalled
+from smeg.device.tunnel_repairs import strayed
 from smeg.device.udp_tests import UdpTests
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -142,14 +142,20 @@ class TunnelMonitor:
         before, self._by_tcp = self._by_tcp, target.by_tcp
         moved = [key for key in {**before, **self._by_tcp} if before.get(key) != self._by_tcp.get(key)]
         self.handshakes.send_keepalives(target.wireguard_keys(moved).values(), now)
-        wait = WAIT_AFTER_START if is_new else WAIT
+        wait = WAIT_AFTER_START if is_new else HIGHER_KEY_WAIT
         self._expect_handshakes(self.handshakes.added(added if self._interval else (), wait, now), now)
 
     def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
         endpoints = {key: self._interface.planned[key].endpoint for key in keys if self._interface.can_dial(key)}
         if endpoints:
             self._udp.tried(now)
-            self._trials.begin(endpoints, now)
+            self._trials.begin(endpoints, now, hopeless=self._in_missing_family(endpoints))
+
+    def _in_missing_family(self, endpoints: Mapping[bytes, Endpoint | None]) -> list[bytes]:
+        """The peers whose endpoints have an address family in which this host has no address."""
+        families = {":" in own.host for own in self._underlay.own_places(self._target.view.listen_port)}
+        remote = {key: at for key, at in endpoints.items() if at is not None and not _is_by_tcp(at)}
+        return [key for key, at in remote.items() if families and (":" in at.host) not in families]
 
     # Polling.
 
@@ -196,6 +202,9 @@ class TunnelMonitor:
         active = target.members_at(addresses)
         self._meter.used(active | target.leading_to(addresses), now)
         answered = self._trials.hear(stats, now, target.carriers(active), self._interface.take_keepalive_counts())
+        if answered and self._trials.open:
+            # A relay passes on nothing before its own tunnel works.
+            self._trials.hurry(target.relayed_by(answered), now)
         self._read_udp_answers(stats, now)
         due = {key: self._trials.open[key] for key in self._trials.due(now)}
         self.handshakes.restart(target.try_next(due, now) if due else [])
@@ -204,7 +213,6 @@ class TunnelMonitor:
         planned = self._interface.planned
         self._interface.send_keepalives(self._udp.reminders(view, planned, stats, now))
         self._interface.send_keepalives(strayed(view, target.relayed, stats, planned))
-        self._interface.send_keepalives(uncalled(view, stats), restart=True)
         self._poll_fast_while_connecting(now)
         out = [m.HandshakesSeen(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
         worked = target.endpoints.newly_worked(answered, stats, view, now)
@@ -252,7 +260,7 @@ class TunnelMonitor:
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
-            self._trials.hurry(now)
+            self._trials.hurry(self._trials.open, now)
 
     # Reports to other actors.
 

@@ -116,12 +116,13 @@ class Trials:
         self._busy_until = inf
         """When to look again because something was sent. `inf` if nothing was."""
 
-    def begin(self, peers: Mapping[bytes, Endpoint | None], now: float) -> None:
-        """New peers were made to shake hands at these endpoints."""
+    def begin(self, peers: Mapping[bytes, Endpoint | None], now: float, hopeless: Container[bytes] = ()) -> None:
+        """Handshakes with these peers were started at these endpoints. No answer is awaited from `hopeless` ones."""
         for key, endpoint in peers.items():
             if endpoint is not None and key not in self.open:
                 second = self._own > key
-                first = now + (EACH if key in self._relayed else FIRST) + APART * second
+                wait = (EACH if key in self._relayed else FIRST) + APART * second
+                first = now if key in hopeless and key not in self._relayed else now + wait
                 self.open[key] = Trial(now, first, tried={endpoint: now}, second=second)
 
     def again(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
@@ -142,10 +143,10 @@ class Trials:
         if key in self.open and endpoint not in self.open[key].tried:
             self.open[key].at = now
 
-    def hurry(self, now: float) -> None:
-        """Try again without waiting, because an obstacle may be gone."""
-        for trial in self.open.values():
-            trial.at = min(trial.at, now)
+    def hurry(self, keys: Iterable[bytes], now: float) -> None:
+        """Make the next attempt for these tunnels at once."""
+        for key in self.open.keys() & keys:
+            self.open[key].at = min(self.open[key].at, now)
 
     def keep(self, peers: Mapping[bytes, object], relayed: Container[bytes]) -> None:
         """Forget all peers but these, which are on the interface. `relayed`: those behind relays."""

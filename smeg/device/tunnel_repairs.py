@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from smeg.device.desired_state import View
-from smeg.device.relays import Relays
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Handshake, WgPeer
@@ -66,24 +65,3 @@ def strayed(
         return {}
     owners = {place: member.standing.wireguard for member in members.table.values() for place in member.places}
     return {key: own for key, (used, own) in elsewhere.items() if owners.get(used, key) != key}
-
-
-def uncalled(view: View, seen: Mapping[bytes, Handshake]) -> dict[bytes, Endpoint]:
-    """The clients that this node calls first, because it is their spare relay and they have never called it. Each with
-    the endpoint of its relay.
-
-    Usually a client calls its spare relay. But the two may have no common address family. Then this node reaches the
-    client through the client's relay."""
-    members, found = view.members, {}
-    relays = Relays(members, view.pruned, view.down)
-    for key in members.rings.clients if members.rings.is_peer(view.own) else ():
-        client = members[key]
-        tunnel = seen.get(client.standing.wireguard)
-        theirs = relays.of(client) if tunnel is not None and tunnel.endpoint is None else None
-        if theirs is None or theirs.warm != view.own:
-            continue
-        relay = seen.get(members[theirs.relay].standing.wireguard)
-        # A relay passes on nothing before it has shaken hands with this node.
-        if relay is not None and relay.age is not None and relay.endpoint is not None:
-            found[client.standing.wireguard] = relay.endpoint
-    return found

@@ -29,7 +29,7 @@ from smeg.model.slack import Slack
 
 ASKED = 3
 """other members that are asked at a time."""
-ANSWER = 1.0
+ANSWER = 0.8
 """seconds after which no answer is expected any more on a fast line."""
 NEW = 3.0
 """seconds for which an interface is new. The nodes that were there before wait longer for answers, because the new one

@@ -5,9 +5,17 @@ from __future__ import annotations
 import pytest
 
 from smeg.device.paths import paths
+from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from tests.device.test_relays import NOBODY, clients, everybody, peers
-from tests.device.test_uncalled_spares import relays_of
+
+
+def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:
+    """The relay of a client, and the spare one."""
+    theirs = Relays(everybody(), NOBODY).of(everybody()[client])
+    assert theirs is not None
+    assert theirs.warm is not None
+    return theirs.relay, theirs.warm
 
 
 @pytest.mark.parametrize("client", clients())

@@ -52,7 +52,7 @@ class Asking:
 
 @QUICK
 @given(TIMES, st.floats(0.0, NEW / 2), st.lists(st.floats(0.0, NEW / 3)))
-def test_a_new_node_is_alone_a_second_after_its_first_attempt(opened: float, first: float, more: list[float]) -> None:
+def test_a_new_node_is_alone_soon_after_its_first_attempt(opened: float, first: float, more: list[float]) -> None:
     asking = Asking()
     asking.udp.opened(opened)
     began = opened + first

@@ -2,7 +2,8 @@
 
 A public peer and the first host are in a mesh. The second host joins, and pings the first one ten times a second. This
 ends when packets have taken a direct path for a while, or when that has become unlikely. Then the second host sends as
-much data as it can. All of them are real daemons on a private network of this machine.
+much data as it can, and the counters of the hosts' interfaces show which path it took. All of them are real daemons on
+a private network of this machine.
 """
 
 from __future__ import annotations
@@ -14,9 +15,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from itertools import combinations_with_replacement
 from pathlib import Path
+from typing import Any
 
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import FIREWALL, Nat
+from smeg.edges.serving.control import call
 from smeg.errors import LocalError
 from tests.measuring.processes import speed
 
@@ -51,6 +54,16 @@ TRANSFER = 3
 class Ping:
     number: int
     at: float
+
+
+def ask(host: Host, command: str, **arguments: object) -> Any:
+    return call(host.folder.parent / "smegmesh/control.sock", command, arguments, PATIENCE)
+
+
+def received(host: Host, interface: str) -> int:
+    """The bytes that an interface has received."""
+    (link,) = json.loads(host.run(["ip", "-json", "-stats", "link", "show", interface]).stdout)
+    return int(link["stats64"]["rx"]["bytes"])
 
 
 class Pair:
@@ -89,13 +102,21 @@ class Pair:
             if time.monotonic() > until:
                 raise LocalError("never-started", f"the daemon of {host.name} does not answer", "see its log")
 
-    def join(self, host: Host) -> None:
-        token = self.hub.run(["smeg-cli", "invite", MESH, "--role", self._roles[host]]).stdout
-        host.run(["smeg-cli", "join-mesh", "-"], input=token)
+    def token(self, host: Host) -> str:
+        return str(ask(self.hub, "invite", mesh=MESH, role=self._roles[host])["token"])
 
-    def members(self, host: Host) -> Mapping[str, Mapping[str, str]]:
-        found = json.loads(host.run(["smeg-cli", "--json", "members", MESH]).stdout)["members"]
-        return {member["name"]: member for member in found}
+    def first_seen_by(self, host: Host) -> Mapping[str, str]:
+        """The row of the first host in `members`. Empty while it is unknown there."""
+        return next((row for row in ask(host, "members", mesh=MESH)["members"] if row["name"] == "first"), {})
+
+    def transfer(self, address: str) -> tuple[float, str]:
+        """The Mbit/s from the second host to the first one, and the path that most of the data took. Packets that go by
+        TCP pass the loopback interface on their way from WireGuard to the daemon."""
+        counters = {"relay": (self.hub, "eth0"), "tcp": (self.hosts[1], "lo")}
+        before = {path: received(*counter) for path, counter in counters.items()}
+        rate = speed(self.hosts[1], self.hosts[0], address, TRANSFER)
+        half = rate * 1e6 / 8 * TRANSFER / 2
+        return rate, next((path for path in counters if received(*counters[path]) - before[path] > half), "direct")
 
     def pings(self, log: Path) -> list[Ping]:
         """The pings that were answered so far."""
@@ -106,20 +127,21 @@ class Pair:
         """Let the second host join and ping the first one. Returns when this began, the pings that were answered, and
         when the path became direct."""
         second, log = self.hosts[1], self.hosts[1].folder / "ping.log"
+        token = self.token(second)
         began = time.time()
-        self.join(second)
+        ask(second, "join-mesh", token=token)
         argv = ["ping", "-n", "-D", "-i0.1", address]
         pinging = second.start(argv, log=log)
         direct: float | None = None
         while True:
-            time.sleep(0.3)
+            time.sleep(0.05)
             pings, now = self.pings(log), time.time()
             if not pings and now > began + PATIENCE:
                 break
             if not pings and not pinging.running:
                 # `ping` ends at once while there is no route.
                 pinging = second.start(argv, log=log)
-            if pings and direct is None and self.members(second)["first"]["path"] == "direct":
+            if pings and direct is None and self.first_seen_by(second).get("path") == "direct":
                 direct = time.time()
             if pings and now > (pings[0].at + TRIES if direct is None else direct + STAYS):
                 break
@@ -137,15 +159,16 @@ def measure(count: int) -> Iterator[tuple[str, str]]:
 def _measure(kinds: tuple[str, str]) -> str:
     with World() as world:
         pair = Pair(world, kinds)
-        pair.hub.run(["smeg-cli", "new-mesh", MESH])
-        pair.join(pair.hosts[0])
-        address = pair.members(pair.hosts[0])["first"]["address"]
+        ask(pair.hub, "new-mesh", name=MESH)
+        ask(pair.hosts[0], "join-mesh", token=pair.token(pair.hosts[0]))
+        address = pair.first_seen_by(pair.hosts[0])["address"]
         began, pings, found = pair.watch(address)
         if not pings:
             return f"no answer within {PATIENCE:g} s"
         numbers = [ping.number for ping in pings]
         lost = max(numbers) - min(numbers) + 1 - len(set(numbers))
-        direct = f", direct after {found - began:.1f} s" if found is not None else ""
-        arrived = speed(pair.hosts[1], pair.hosts[0], address, TRANSFER)
-        path = pair.members(pair.hosts[1])["first"]["path"]
+        arrived, path = pair.transfer(address)
+        direct = f", direct after {found - began:.1f} s" if found is not None and path == "direct" else ""
+        shown = pair.first_seen_by(pair.hosts[1])["path"]
+        path += f" (but `members` shows {shown})" if shown != path else ""
         return f"{path}: first answer after {pings[0].at - began:.1f} s{direct}, {lost} lost, {arrived:.0f} Mbit/s"
