@@ -67,7 +67,7 @@ def unharmed(daemons: tuple[Daemon, Daemon]) -> Iterator[None]:
         (("invite", "paris", "--expires", "9999d"), "bad-argument", "expires"),
     ],
 )
-def test_what_the_founder_asks_in_vain(
+def test_a_wrong_request_of_the_founder_is_refused(
     daemons: tuple[Daemon, Daemon], argv: tuple[str, ...], code: str, words: str
 ) -> None:
     said = daemons[0].refuses(*argv)
@@ -76,7 +76,9 @@ def test_what_the_founder_asks_in_vain(
 
 
 @pytest.mark.parametrize("argv", [("invite", "paris"), ("evict", "paris", "founder")])
-def test_who_is_no_admin_hears_where_one_is(daemons: tuple[Daemon, Daemon], argv: tuple[str, ...]) -> None:
+def test_a_member_that_is_no_admin_is_told_how_to_find_one(
+    daemons: tuple[Daemon, Daemon], argv: tuple[str, ...]
+) -> None:
     said = daemons[1].refuses(*argv)
     assert said.code == "not-an-admin"
     assert "paris" in said.message
@@ -101,7 +103,7 @@ def set_aside(daemon: Daemon) -> list[Path]:
     return [path.rename(daemon.folder / "moved" / path.name) for path in found]
 
 
-def test_who_leaves_a_mesh_that_it_founded_is_told_where_the_keys_are_and_they_still_rule(
+def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     daemons: tuple[Daemon, Daemon],
 ) -> None:
     founder, member = daemons

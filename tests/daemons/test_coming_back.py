@@ -52,7 +52,7 @@ def test_the_two_oldest_of_a_young_mesh_lose_their_databases_at_once_and_do_not_
     assert made.run(10.0, lambda: all_see(made.hosts, "alive", made.hosts))
 
 
-def test_who_knows_nobody_any_more_and_whom_to_ask_neither_is_fetched_by_the_others() -> None:
+def test_a_node_that_lost_its_database_and_its_contacts_is_found_by_the_others() -> None:
     made = world(5, seed=5, repair_interval=10.0)
     made.run(10.0)
     damaged(made, made.hosts[:1], contacts=False)
@@ -69,7 +69,7 @@ def test_after_a_restart_the_members_are_known_before_anybody_was_heard() -> Non
     assert made.run(2.0, lambda: bool(victim.dashboard.list_meshes()["meshes"]) and len(victim.members("demo")) == 6)
 
 
-def test_an_idle_mesh_says_little() -> None:
+def test_an_idle_mesh_sends_few_messages() -> None:
     """A few seconds after a restart, nodes no longer introduce themselves to members that they know."""
     made = world(4)
     for host in made.hosts:

@@ -86,7 +86,7 @@ def test_a_firewall_that_lets_members_in_is_found_good(nodes: tuple[Node, Node],
 
 
 @pytest.mark.parametrize("rules", CLOSED.values(), ids=CLOSED)
-def test_what_does_not_arrive_is_found_and_the_commands_open_the_firewall(nodes: tuple[Node, Node], rules: str) -> None:
+def test_a_closed_firewall_is_found_and_the_suggested_commands_open_it(nodes: tuple[Node, Node], rules: str) -> None:
     def is_open() -> bool:
         """Type what `doctor` suggests. Members limit how often they test a host. Without a test, `doctor` can only name
         the commands for the ports, and names those for pings through the mesh the next time."""

@@ -134,7 +134,7 @@ def test_another_contact_is_asked_when_the_first_is_dead() -> None:
     assert made.run(5.0, lambda: len(newcomer.members("demo")) == 5)
 
 
-def test_who_refuses_at_once_is_not_asked_without_pause() -> None:
+def test_a_contact_that_refuses_at_once_is_not_asked_again_without_a_pause() -> None:
     """A contact that may not admit anybody answers at once. If it was asked again at once, there would be a storm of
     messages."""
     made = world(2, form=False)

@@ -148,6 +148,6 @@ def rotate_key(trio: Trio) -> None:
         *(pytest.param(each, marks=pytest.mark.long) for each in (revoke, admin_add, admin_remove, cancel_token)),
     ],
 )
-def test_what_was_acknowledged_stands(trio: Trio, command: Callable[[Trio], None]) -> None:
+def test_an_acknowledged_command_survives_the_kill(trio: Trio, command: Callable[[Trio], None]) -> None:
     for _ in range(ROUNDS):
         command(trio)

@@ -48,7 +48,7 @@ def test_an_evicted_node_says_why_it_is_in_no_mesh_until_it_enters_one() -> None
         made.run(5.0)
 
 
-def test_who_is_evicted_again_and_again_comes_back_with_each_new_token_although_its_clock_is_set_back() -> None:
+def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_set_back() -> None:
     made = world(3)
     admin, evicted = made.hosts[0], made.hosts[2]
     for _ in range(9):

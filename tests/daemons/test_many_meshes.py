@@ -22,7 +22,7 @@ def test_random_topologies_are_routed_as_an_oracle_says(seed: int, loss: float) 
     assert len(verdict.events) == 5
 
 
-def test_the_oracle_is_not_easily_pleased(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_oracle_finds_missing_routes(monkeypatch: pytest.MonkeyPatch) -> None:
     """The check finds a fault if no node uses the routes that are advertised."""
     monkeypatch.setattr(path_vector.PathVector, "candidates", lambda self, prefix: [])
     topology = Topology(((0,), (0, 1), (1,)))
@@ -42,7 +42,7 @@ def state(own: str, address: str, **peers: IPv6Network) -> DeviceState:
     return DeviceState(own.encode(), 1, 1420, True, (IPv6Interface(address),), (WIDE,), found)
 
 
-def test_a_packet_that_goes_around_is_seen_to() -> None:
+def test_a_packet_that_goes_in_a_loop_is_found() -> None:
     packets = Packets()
     for own, address, following in (("a", "fd00::a/128", "b"), ("b", "fd00::b/128", "c"), ("c", "fd00::c/128", "a")):
         packets.put(own, "mesh", state(own, address, **{following: WIDE}))
@@ -56,7 +56,7 @@ def test_a_packet_that_goes_around_is_seen_to() -> None:
     assert packets.circle("b", IPv6Address("fd00::99")) == ("b", "c", "a", "b")
 
 
-def test_a_circle_is_seen_although_no_source_would_pass_all_of_it() -> None:
+def test_a_loop_is_found_although_no_source_address_would_pass_all_of_it() -> None:
     packets = Packets()
     for own, address, following in (("a", "fd00::a/128", "b"), ("b", "fd00::b/128", "c"), ("c", "fd00::c/128", "a")):
         packets.put(own, "mesh", state(own, address, **{following: WIDE}))

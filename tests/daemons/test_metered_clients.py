@@ -8,7 +8,7 @@ from scenarios.simulated.simulation import World
 from smeg.config.configuration import defaults, parse
 
 
-def test_whoever_says_that_its_line_is_metered_has_this_role() -> None:
+def test_the_key_metered_sets_this_role() -> None:
     config = parse("metered: true\n", "node.yaml", defaults("laptop", True, {}))
     assert production(config, ThreadedRuntime()).settings.role == "metered"
 

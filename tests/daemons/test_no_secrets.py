@@ -86,7 +86,7 @@ def test_no_secret_is_seen_anywhere(seen: tuple[dict[str, bytes], set[bytes]]) -
     assert {where: pieces for where, pieces in found.items() if pieces} == {}
 
 
-def test_it_was_looked_for_where_something_is(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
+def test_the_searched_logs_and_files_are_not_empty(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
     places, _ = seen
     assert len(places["log one"]) > 200
     assert b"mesh.json" in " ".join(places).encode()

@@ -21,7 +21,7 @@ SOON = 12.0
 """seconds. The regular check of the daemon would take longer."""
 
 
-def test_what_a_filter_drops_passes_again_whoever_makes_it_anew_and_nothing_stays() -> None:
+def test_a_filter_is_opened_after_each_reload_and_no_rule_stays_at_the_end() -> None:
     with make_world() as world:
         backend = world.wireguard()
         peer = Node(world.host("peer"), backend, advertiseRoutes=True)

@@ -157,5 +157,6 @@ def test_after_sigterm_and_sigint_nothing_is_left(nodes: list[Node]) -> None:
         assert node.daemon.wait(25) == 0
         # After SIGTERM the tunnels stay for a while, because it may be a restart.
         if number % 2:
+            wait_for("its interface is gone", lambda node=node: node.interfaces() == [], 30)  # type: ignore[misc]
             wait_for("nothing is left", lambda node=node: left_over(node) == [], 30)  # type: ignore[misc]
         assert left_over(node) == []

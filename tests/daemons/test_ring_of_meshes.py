@@ -81,7 +81,7 @@ def put_behind(world: World, meshes: Meshes) -> None:
     server.run(["ip", "-6", "route", "add", "fc00::/7", "via", str(router.address(6)), "src", SERVER])
 
 
-def test_a_circle_would_be_seen() -> None:
+def test_the_captures_show_a_loop() -> None:
     with make_world() as world:
         hosts = {name: world.host(name) for name in ("one", "other")}
         one, other = hosts.values()
@@ -104,7 +104,7 @@ def test_all_reach_each_other_at_each_address(ring: Meshes) -> None:
             wait_for(f"{one} pings {name} in {mesh}", lambda one=one, to=address: ring.pings(one, to), 10)  # type: ignore[misc]
 
 
-def test_all_reach_a_server_behind_a_member_and_why_and_traceroute_say_by_whom(ring: Meshes) -> None:
+def test_all_reach_a_server_behind_a_member_and_why_and_traceroute_name_the_hops(ring: Meshes) -> None:
     for name in ring.nodes:
         wait_for(f"{name} pings the server", lambda name=name: ring.pings(name, SERVER), SETTLES)  # type: ignore[misc]
     assert ring.way("a", SERVER) == [*SHORT, "n", SERVER]
@@ -118,7 +118,7 @@ def test_packets_as_large_as_the_interface_takes_go_all_the_way(ring: Meshes) ->
     wait_for("a full packet is answered", lambda: ring.nodes["a"].host.run(argv, check=False).returncode == 0, 10)
 
 
-def test_traffic_takes_the_long_way_when_the_short_one_dies_and_the_short_one_again_and_never_a_circle(
+def test_traffic_takes_the_long_path_while_the_short_one_is_dead_and_never_loops(
     ring: Meshes,
 ) -> None:
     meshes, watched = ring, Watched({name: node.host for name, node in ring.nodes.items()})

@@ -52,7 +52,7 @@ def configure(node: Node, before: str, after: str) -> None:
     assert node.call("reload")["restart"] == []
 
 
-def test_who_cannot_be_dialled_becomes_a_client_until_it_can(mesh: Mesh) -> None:
+def test_a_member_is_a_client_while_it_cannot_be_dialled(mesh: Mesh) -> None:
     address, one = mesh.inner.address(MESH), mesh.peers[0]
     wait_for("all take it for a client", lambda: mesh.seen() == ["client"] * 3, 60)
     assert one.members(MESH)[mesh.inner.name]["role_reason"] == "others cannot dial it"

@@ -95,7 +95,7 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     assert all(mesh["mesh"]["id"][:12] in said for mesh in (own, other)), "two meshes of one name are told apart"
 
 
-def test_given_again_it_says_how_things_are_and_starts_what_has_ended(world: World) -> None:
+def test_a_second_up_reports_the_state_and_restarts_a_daemon_that_has_ended(world: World) -> None:
     one = fresh(world, "one")
     first = cli(one, "up", "--name", "web")
     assert cli(one, "members")["members"][0]["name"] == "web"

@@ -48,7 +48,7 @@ def arguments(typed: list[dict[str, Any]]) -> tuple[int, float]:
 
 
 @pytest.mark.parametrize(("release", "command"), each("commands"))
-def test_a_command_takes_all_that_it_took(release: int, command: str) -> None:
+def test_a_command_keeps_its_arguments_and_options(release: int, command: str) -> None:
     today, before = commands_today()[command], RELEASES[release]["commands"][command]
     (fewest, most), (fewest_before, most_before) = arguments(today), arguments(before)
     assert fewest <= fewest_before
@@ -157,7 +157,7 @@ consequences."""
 @pytest.mark.parametrize(
     ("release", "text"), [(number, text) for number, kept in RELEASES.items() for text, _ in kept["configurations"]]
 )
-def test_a_configuration_means_what_it_meant(release: int, text: str) -> None:
+def test_a_configuration_keeps_its_meaning(release: int, text: str) -> None:
     before = dict(RELEASES[release]["configurations"])[text]
     today = plain(parse(text, "-", defaults("host", True, {})))
     differs = {name: today[name] for name in before if not holds(today[name], before[name])}
@@ -165,7 +165,7 @@ def test_a_configuration_means_what_it_meant(release: int, text: str) -> None:
 
 
 @pytest.mark.parametrize(("text", "before"), [token for kept in RELEASES.values() for token in kept["tokens"]])
-def test_a_token_says_what_it_said(text: str, before: dict[str, Any]) -> None:
+def test_a_token_keeps_its_meaning(text: str, before: dict[str, Any]) -> None:
     assert of_token(text) == before
 
 
@@ -198,7 +198,7 @@ MEASURED = """
 packages."""
 
 
-def test_what_has_moved_since_release_1_is_found_in_its_old_place() -> None:
+def test_names_that_have_moved_since_release_1_can_be_imported_from_their_old_modules() -> None:
     """Old imports keep working. If only one module had a name in release 1, and only one has it today, it is the same
     thing."""
     measured = {f"scenarios.{name}" for name in MEASURED.split()}

@@ -37,9 +37,7 @@ def test_the_example_that_asks_a_daemon_works() -> None:
 
 @pytest.mark.parametrize("signatures", [kept["signatures"] for kept in RELEASES.values()], ids=RELEASES)
 @pytest.mark.parametrize(("module", "name"), sorted(set(promised())))
-def test_what_is_promised_takes_the_arguments_that_it_took(
-    module: str, name: str, signatures: dict[str, list[str]]
-) -> None:
+def test_the_documented_api_keeps_its_arguments(module: str, name: str, signatures: dict[str, list[str]]) -> None:
     today = getattr(import_module(module), name)
     found = {f"{module}.{name}": today}
     if isclass(today):

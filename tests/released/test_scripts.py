@@ -9,6 +9,7 @@ from scenarios.run import play
 from scenarios.script.files import library
 from scenarios.script.reading import parse
 from tests.released.kept import RELEASES, each
+from tests.scenarios.playing import failed
 
 NODES = 8
 SEEDS = (1, pytest.param(4, marks=pytest.mark.long))
@@ -23,7 +24,7 @@ for _release, _name in each("scripts"):
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("text", TEXTS, ids=TEXTS.values())
-def test_what_must_hold_holds(text: str, seed: int) -> None:
+def test_all_expectations_hold(text: str, seed: int) -> None:
     nodes = MORE.get(TEXTS[text].partition("-of-release")[0], NODES)
     done, _ = play(Run(parse(text, TEXTS[text]), nodes, seed, "simulated"), quiet=True)
-    assert [f"{verdict.about}: {verdict.what}" for verdict in done.verdicts if not verdict.held] == []
+    assert failed(done) == []

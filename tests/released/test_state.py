@@ -129,7 +129,7 @@ def test_a_second_admin_lets_in_and_a_removed_one_does_not(hosts: Mapping[str, R
         hosts["three"].ask("invite", mesh="home")
 
 
-def test_who_had_the_keys_of_a_mesh_still_lets_in_and_evicts(hosts: Mapping[str, Reopened]) -> None:
+def test_the_founder_can_still_invite_and_evict(hosts: Mapping[str, Reopened]) -> None:
     one, three = hosts["one"], hosts["three"]
     with pytest.raises(LocalError):
         hosts["four"].ask("invite", mesh="home")
@@ -143,7 +143,7 @@ def test_who_had_the_keys_of_a_mesh_still_lets_in_and_evicts(hosts: Mapping[str,
     assert world.run(10, lambda: newcomer.name not in three.members("home"))
 
 
-def test_who_was_evicted_stays_out(hosts: Mapping[str, Reopened]) -> None:
+def test_an_evicted_node_stays_out(hosts: Mapping[str, Reopened]) -> None:
     for name, mesh in (("one", "home"), ("three", "home"), ("two", "work"), ("three", "work")):
         assert "five" not in hosts[name].members(mesh)
 

@@ -5,33 +5,27 @@ from __future__ import annotations
 import pytest
 
 from actors.virtual import WALL_START
-from scenarios.playing.director import Director
 from scenarios.playing.verdicts import Play
 from scenarios.script.invitations import Invitations
 from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
 from scenarios.simulated.stage import SimulatedStage
 from smeg.errors import LocalError
+from tests.scenarios.playing import failed, played_on_stage
 
 FAR = "hosts: {peers: {count: rest}, far: {count: 1, latency: 100 ms, loss: 20 %}}\n"
 NEW = "hosts: {peers: {count: rest}, new: {count: 2, begins: outside}}\n"
 PEERS = "hosts: {peers: {count: rest}}\n"
 
 
-def played(text: str, hosts: str = PEERS, nodes: int = 6) -> tuple[Play, SimulatedStage]:
-    script = parse(hosts + text, "made.yaml")
-    stage = SimulatedStage(script, nodes, 1)
-    return Director(script, stage, nodes, 1).play(), stage
-
-
-def failed(done: Play) -> list[str]:
-    return [f"{verdict.about}: {verdict.what}" for verdict in done.verdicts if not verdict.held]
+def played(text: str, hosts: str = PEERS) -> tuple[Play, SimulatedStage]:
+    return played_on_stage(text, hosts=hosts)
 
 
 # Links.
 
 
-def test_what_befalls_a_link_comes_to_what_it_is_like_and_goes_again() -> None:
+def test_added_delay_and_loss_combine_with_those_of_the_link() -> None:
     link = Link(own_delay=0.1, own_loss=0.2)
     assert (link.delay, link.loss) == (0.1, 0.2)
     link.added_delay, link.added_loss = 0.3, 0.5
@@ -40,7 +34,7 @@ def test_what_befalls_a_link_comes_to_what_it_is_like_and_goes_again() -> None:
 
 
 @pytest.mark.parametrize("end", ["{at: 2 s, delay: 0, as: a}, {loss: 0 %, as: b}", "{at: 8 s, heal: }"])
-def test_who_is_far_away_and_loses_messages_is_and_does_so_after_the_weather_too(end: str) -> None:
+def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None:
     lasts = ", lasts: 2 s" if "heal" in end else ""
     weather = f"{{at: 1 s, delay: {{by: 10 ms{lasts}}}}}, {{loss: {{share: 1 %{lasts}}}}}"
     _, stage = played(f"timeline: [{weather}, {end}]\n", FAR)
@@ -48,7 +42,7 @@ def test_who_is_far_away_and_loses_messages_is_and_does_so_after_the_weather_too
     assert links == {"far-1": Link(own_delay=0.1, own_loss=0.2)}
 
 
-def test_who_is_made_mute_and_then_deaf_is_both() -> None:
+def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_off() -> None:
     isolated = "timeline: [{isolate: peers-2}, {at: 1 s, isolate: {hosts: peers-2, receiving: yes}, as: deaf}]\n"
     _, stage = played(isolated + "lasts: 40 s\n")
     seen = {name: stage.seen(name, "demo") for name in stage.players}
@@ -87,7 +81,7 @@ expect: {at-end: [{outage: 2 s}]}
 # Joining.
 
 
-def test_who_joins_right_after_an_invitation_was_asked_for_comes_by_that_one() -> None:
+def test_a_join_right_after_an_invite_uses_that_invitation() -> None:
     done, stage = played("timeline: [{invite: 1}, {join: new}]\nexpect: {at-end: [converged]}\nlasts: 5 s\n", NEW)
     assert len(failed(done)) == 1
     assert [name for name in ("new-1", "new-2") if stage.is_member("peers-1", "demo", name)] in (["new-1"], ["new-2"])
@@ -110,7 +104,7 @@ def test_an_invitation_is_waited_for_and_of_several_the_last_counts() -> None:
     assert used == ["two", "two"]
 
 
-def test_who_waits_for_an_invitation_that_is_refused_uses_the_one_before_if_there_is_one() -> None:
+def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
     invitations, used = Invitations[str](), list[str]()
     for mesh in ("old", "new"):
         invitations.asked_for(mesh)
@@ -125,7 +119,7 @@ def test_who_waits_for_an_invitation_that_is_refused_uses_the_one_before_if_ther
 # NATs.
 
 
-def test_who_is_behind_no_nat_has_none_that_could_forget_anything() -> None:
+def test_nat_rebind_needs_hosts_behind_a_nat() -> None:
     hosts = (
         "hosts: {peers: {count: rest}, clients: {count: 1, role: client}, phones: {count: 1, role: client, nat: yes}}\n"
     )

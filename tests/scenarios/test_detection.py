@@ -8,6 +8,7 @@ import pytest
 from scenarios.playing.director import Director
 from scenarios.script.reading import parse
 from scenarios.simulated.stage import SimulatedStage
+from tests.scenarios.playing import failed
 
 SEED = 2
 """With one seed in four, news of one event reaches one member a moment too late."""
@@ -57,9 +58,9 @@ expect:
     [(DEATHS, {}), (REFRESH, {"fast_detection": False})],
     ids=["deaths", "refresh-alone"],
 )
-def test_what_happens_is_known_in_time(text: str, settings: dict[str, bool]) -> None:
+def test_all_members_learn_of_each_event_in_time(text: str, settings: dict[str, bool]) -> None:
     script = parse(text, "detection.yaml")
     stage = SimulatedStage(script, script.nodes, SEED)
     stage.world.settings |= settings
     done = Director(script, stage, script.nodes, SEED).play()
-    assert [f"{one.about}: {one.what}" for one in done.verdicts if not one.held] == []
+    assert failed(done) == []

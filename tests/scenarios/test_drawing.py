@@ -34,7 +34,7 @@ def bare(script: Script) -> Script:
 
 
 @pytest.mark.parametrize("path", library(), ids=lambda path: path.stem)
-def test_what_is_written_of_a_script_reads_as_the_same(path: Path) -> None:
+def test_a_written_script_is_read_back_unchanged(path: Path) -> None:
     script, _ = read(path)
     text = write(script, ["as it was", "before"])
     assert text.startswith("# as it was\n# before\n")

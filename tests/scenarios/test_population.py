@@ -48,7 +48,7 @@ def test_a_mesh_that_was_made_at_once_shows_the_same_members_and_devices_as_one_
     assert {row["id"] for row in other.hosts[3].dashboard.list_meshes()["meshes"]} == {mesh}
 
 
-def test_all_that_it_rests_on_verifies_with_a_verifier_that_has_seen_nothing() -> None:
+def test_its_documents_pass_a_new_verifier() -> None:
     world = StandingMesh(10, 4)
     known = world.ledger(world.mesh)
     fresh = Ledger(world.mesh, Verifier())

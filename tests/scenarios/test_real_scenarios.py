@@ -36,6 +36,7 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from smeg.errors import Problem
 from tests.nodes import PATIENCE, wait_for
+from tests.scenarios.playing import failed
 
 ROOT = Path(__file__).parents[2]
 ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
@@ -63,10 +64,6 @@ def really_played(script: Script, nodes: int, able: Abilities) -> Play:
         pytest.skip(f"{missing[0].what}: {missing[0].why}")
     done, _ = play(Run(script, nodes, 1, "real", BUSY * PATIENCE), quiet=True)
     return done
-
-
-def failed(done: Play) -> list[str]:
-    return [f"{verdict.about}: {verdict.what}" for verdict in done.verdicts if not verdict.held]
 
 
 # Whole runs.
@@ -186,7 +183,7 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_told_to_be(able: Abilities) 
 # Problems that are reported before a run.
 
 
-def test_what_this_machine_cannot_do_is_said_and_nothing_is_started(
+def test_missing_abilities_of_the_machine_are_reported_and_nothing_is_started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("scenarios.run.find_out", lambda: NOTHING)
@@ -199,14 +196,14 @@ def test_what_this_machine_cannot_do_is_said_and_nothing_is_started(
 
 
 @pytest.mark.parametrize("path", sorted(LIBRARY.glob("*.yaml")), ids=lambda path: path.stem)
-def test_where_the_kernel_can_do_all_each_scenario_can_be_played_but_those_that_no_daemon_can(path: Path) -> None:
+def test_only_the_listed_scenarios_are_impossible_with_real_daemons(path: Path) -> None:
     script, _ = read(path)
     impossible = [limit.what for limit in limits(script, ALL) if limit.fatal]
     assert bool(impossible) == (path.stem in ONLY_SIMULATED), impossible
     assert script.counts(12)
 
 
-def test_who_is_too_far_to_be_dialled_is_named_before() -> None:
+def test_a_latency_that_is_too_high_for_real_daemons_is_reported() -> None:
     """Hosts can only be a second away if their messages are simulated."""
     script, _ = read(LIBRARY / "slow-bridges.yaml")
     (far,) = (limit for limit in limits(script, ALL) if limit.fatal)
@@ -246,7 +243,7 @@ LINKS = st.builds(
 
 
 @given(st.lists(LINKS, min_size=3, max_size=3), st.booleans())
-def test_rules_name_who_is_cut_off_and_nobody_else(links: list[Link], split: bool) -> None:
+def test_filter_rules_name_exactly_the_hosts_that_are_cut_off(links: list[Link], split: bool) -> None:
     names = ["host1", "host2", "host3"]
     made = Links(dict(zip(names, links, strict=True)))
     if split:
@@ -311,7 +308,7 @@ assert time.monotonic_ns() // 10**9 - int(monotonic()) in (0, 1)
     subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT, timeout=60)
 
 
-def test_who_does_not_answer_is_silent_and_the_others_are_asked_meanwhile(tmp_path: Path) -> None:
+def test_each_request_to_a_daemon_that_does_not_answer_times_out(tmp_path: Path) -> None:
     reactor, answers = Reactor(), list[Answer]()
     console = Console(reactor, tmp_path / "nobody.sock", 0.05)
     console.ask(answers.append, "status")

@@ -119,7 +119,7 @@ def test_equal_seeds_make_equal_pages_and_another_seed_another(tmp_path: Path, r
     assert report.write(recorded(tmp_path / "other", seed=2)).read_bytes() != first
 
 
-def test_the_raster_shows_who_was_down_since_when_that_was_known_and_who_came_late(record: Path) -> None:
+def test_the_raster_shows_hosts_that_were_down_when_that_was_known_and_late_observers(record: Path) -> None:
     run = told(orjson.loads(record.read_bytes()))
     seen = raster(run)
     rows = {names[0]: row for names, row in zip(seen.hosts, seen.rows, strict=True)}
@@ -133,7 +133,7 @@ def test_the_raster_shows_who_was_down_since_when_that_was_known_and_who_came_la
     assert not any(value >= WRONG for value in rows["guests-1"])
 
 
-def test_what_is_no_record_or_tells_no_story_makes_no_page(record: Path) -> None:
+def test_a_file_that_is_no_record_or_has_no_story_makes_no_page(record: Path) -> None:
     said = orjson.loads(record.read_bytes())
     del said["story"]
     for wrong in (said, {}, {**said, "story": {"meshes": 5}}):
@@ -152,7 +152,7 @@ lasts: 20 s
 """
 
 
-def test_what_ends_a_fault_is_drawn_as_a_moment_and_as_no_fault(tmp_path: Path) -> None:
+def test_the_end_of_a_fault_is_drawn_as_a_moment_and_not_as_a_fault(tmp_path: Path) -> None:
     run = told(orjson.loads(recorded(tmp_path, CALM, nodes=4).read_bytes()))
     assert [(event.name, event.at, event.until, event.ends) for event in run.events] == [
         ("rain", 1.0, 9.0, False), ("sun", 9.0, 9.0, True), ("ease", 12.0, 12.0, True), ("once", 14.0, 14.0, True),

@@ -12,26 +12,20 @@ from types import SimpleNamespace
 
 import orjson
 import pytest
-from click.testing import CliRunner, Result
 
 from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRUPTED
 from scenarios.real.abilities import Abilities
 from scenarios.real.stage import RealStage
 from scenarios.reports import report
-from scenarios.run import main
 from scenarios.script.reading import parse
 from smeg.errors import LocalError
-from smeg.liveness.core import Heartbeat
+from tests.scenarios.playing import break_heartbeat_actor, scenario
 
 ROOT = Path(__file__).parents[2]
 HOLDS = "hosts: {peers: {count: 4}}\ntimeline: [{kill: leader}]\nexpect: {at-end: [one-leader]}\nlasts: 9 s\n"
 FAILS = HOLDS.replace("one-leader", "{bounded: {queue: 0}}")
 BEYOND_THIS = HOLDS.replace("count: 4", "count: 4, families: ipv4") + "meshes: {one: [peers], two: [peers]}\n"
 ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
-
-
-def scenario(*arguments: str | Path) -> Result:
-    return CliRunner().invoke(main, [os.fspath(argument) for argument in arguments])
 
 
 def file(folder: Path, name: str, text: str) -> Path:
@@ -54,7 +48,7 @@ def file(folder: Path, name: str, text: str) -> Path:
         ([HOLDS, HOLDS], HELD, "2 held, 0 failed"),
     ],
 )
-def test_that_a_check_failed_says_more_than_what_this_world_cannot_do(
+def test_a_failed_check_decides_the_exit_status_before_a_script_that_cannot_be_played(
     tmp_path: Path, texts: list[str], status: int, tally: str
 ) -> None:
     files = [file(tmp_path, f"made{number}.yaml", text) for number, text in enumerate(texts)]
@@ -71,7 +65,7 @@ def test_that_a_check_failed_says_more_than_what_this_world_cannot_do(
         ("hosts: {peers: {count: 4}, others: {count: 9}, more: {count: rest}}\nnodes: 8\n", "need more than 8 in all"),
     ],
 )
-def test_what_is_wrong_with_any_script_is_said_before_one_is_played(tmp_path: Path, text: str, what: str) -> None:
+def test_mistakes_in_all_scripts_are_reported_before_one_is_played(tmp_path: Path, text: str, what: str) -> None:
     right, wrong = file(tmp_path, "right.yaml", FAILS), file(tmp_path, "wrong.yaml", text)
     done = scenario("run", right, wrong, tmp_path / "missing.yaml")
     assert done.exit_code == IMPOSSIBLE
@@ -112,7 +106,7 @@ def test_a_name_too_long_for_a_record_is_found_before_the_run(tmp_path: Path) ->
     assert refused.stdout == ""
 
 
-def test_a_disk_that_becomes_full_leaves_what_was_there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_disk_leaves_earlier_reports_unchanged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path, out = file(tmp_path, "made.yaml", HOLDS), tmp_path / "out"
     assert scenario("run", path, "--quiet", "--report", out).exit_code == HELD
     before = {one: one.read_bytes() for one in out.iterdir()}
@@ -142,7 +136,7 @@ def test_a_folder_that_may_not_be_read_is_a_mistake(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "arguments", [("run", "leader-dies", "--patience"), ("soak", "--minutes"), ("soak", "--hours")]
 )
-def test_what_is_no_number_is_none(arguments: tuple[str, ...]) -> None:
+def test_nan_is_refused_as_a_number(arguments: tuple[str, ...]) -> None:
     refused = scenario(*arguments, "nan")
     assert refused.exit_code == IMPOSSIBLE
     assert "nan is not a number" in refused.stderr
@@ -172,7 +166,7 @@ def test_a_file_whose_name_is_no_utf_8_leaves_a_record(tmp_path: Path) -> None:
 # Records.
 
 
-def test_patience_is_part_of_what_is_recorded(tmp_path: Path) -> None:
+def test_patience_is_part_of_the_record(tmp_path: Path) -> None:
     text = HOLDS.replace("expect:", "expect: {eventually: [{known-by-all: , within: %s}]}\n#")
     path = file(tmp_path, "made.yaml", text % "500 ms")
     patient = ("--quiet", "--patience", "20", "--report", tmp_path / "out")
@@ -214,7 +208,7 @@ def test_a_run_that_is_judged_otherwise_is_not_called_the_same(tmp_path: Path) -
 
 
 @pytest.mark.parametrize(("key", "value"), [("world", "nowhere"), ("nodes", 1), ("nodes", 10**6), ("patience", 0)])
-def test_a_record_of_what_cannot_be_is_refused(tmp_path: Path, key: str, value: object) -> None:
+def test_a_record_with_impossible_values_is_refused(tmp_path: Path, key: str, value: object) -> None:
     assert scenario("run", file(tmp_path, "a.yaml", HOLDS), "--report", tmp_path, "--quiet").exit_code == HELD
     (record,) = tmp_path.glob("*.json")
     record.write_bytes(orjson.dumps({**orjson.loads(record.read_bytes()), key: value}))
@@ -226,11 +220,7 @@ def test_a_record_of_what_cannot_be_is_refused(tmp_path: Path, key: str, value: 
 def test_a_run_in_which_an_actor_fails_leaves_a_record_that_replays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fail(self: Heartbeat, now: float) -> None:
-        if now > 14.0:
-            raise ZeroDivisionError("put in")
-
-    monkeypatch.setattr(Heartbeat, "_excuse_own_stall", fail)
+    break_heartbeat_actor(monkeypatch)
     path = file(tmp_path, "made.yaml", HOLDS)
     assert scenario("run", path, "--quiet", "--report", tmp_path).exit_code == FAILED
     (record,) = tmp_path.glob("*.json")

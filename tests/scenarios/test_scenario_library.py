@@ -31,7 +31,7 @@ SMALL = 14
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_each_is_a_page_that_says_what_it_plays_and_what_must_hold(name: str) -> None:
+def test_each_is_short_and_has_a_description_a_timeline_and_expectations(name: str) -> None:
     path = next(path for path in library() if path.stem == name)
     script, text = read(path)
     assert len(text.splitlines()) <= 60

@@ -10,36 +10,21 @@ from pathlib import Path
 
 import orjson
 import pytest
-from click.testing import CliRunner, Result
 
 from scenarios.playing.director import Director
 from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
-from scenarios.playing.verdicts import Play, Verdict
-from scenarios.run import main
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
 from scenarios.simulated.later_version import UNKNOWN_WORD
 from scenarios.simulated.stage import SimulatedStage
-from smeg.liveness.core import Heartbeat
+from tests.scenarios.playing import HOSTS, break_heartbeat_actor, failed, played, scenario, verdict
 
 ROOT = Path(__file__).parents[2]
-HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
 
 
 def made(text: str, hosts: str = HOSTS) -> Script:
     return parse(hosts + text, "made.yaml")
-
-
-def played(text: str, nodes: int = 7, seed: int = 1, hosts: str = HOSTS) -> Play:
-    script = made(text, hosts)
-    stage = SimulatedStage(script, nodes, seed)
-    return Director(script, stage, nodes, seed).play()
-
-
-def verdict(done: Play, about: str) -> Verdict:
-    (found,) = (one for one in done.verdicts if about in one.about)
-    return found
 
 
 # The times of events.
@@ -76,7 +61,7 @@ timeline:
 expect:
   at-end: [converged]
 lasts: 5 s
-""")
+""", nodes=7)  # fmt: skip
     assert done.held
     told = [(at, gone, back) for at, host, _, gone, back in done.seen["changes"] if host == "peers-5"]
     gone = [(at, name) for at, names, _ in told for name in names]
@@ -85,7 +70,7 @@ lasts: 5 s
     assert ends == pytest.approx([1.2, 5.2, 9.2], abs=1.0)
 
 
-def test_what_is_waited_for_in_vain_is_a_failure_and_the_rest_is_not_played(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_condition_that_never_holds_fails_the_run_and_ends_its_timeline(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scenarios.playing.director.PATIENCE", 5.0)
     done = played("""
 timeline:
@@ -108,7 +93,7 @@ expect:
 # Verdicts are true.
 
 
-def test_what_takes_longer_than_it_may_does_not_hold() -> None:
+def test_an_expectation_that_is_met_too_late_fails() -> None:
     text = "timeline: [{power-off: peers-1}]\nexpect: {eventually: [{known-by-all: , within: %s}]}\n"
     late, early = played(text % "5 s"), played(text % "500 ms")
     assert verdict(late, "known-by-all").held
@@ -132,7 +117,7 @@ expect:
     - reachable: {hosts: peers-1, to: peers-2}
     - reachable: {hosts: peers-3, to: peers-4}
 """, nodes=9)  # fmt: skip
-    assert [one.what for one in done.verdicts if not one.held] == []
+    assert failed(done) == []
 
 
 def test_each_kind_of_check_can_fail() -> None:
@@ -169,11 +154,11 @@ timeline:
 expect: {at-end: [{outage: %s}]}
 """
     assert played(text % "8 s").held
-    failed = played(text % "200 ms")
-    assert "clients-1 had no answer from clients-2 for" in verdict(failed, "outage").what
+    broken = played(text % "200 ms")
+    assert "clients-1 had no answer from clients-2 for" in verdict(broken, "outage").what
 
 
-def test_who_is_no_member_any_more_is_known_to_all_and_who_returns_has_its_address() -> None:
+def test_a_leave_an_eviction_and_a_new_join_become_known_to_all() -> None:
     done = played("""
 timeline:
   - leave: peers-2
@@ -195,11 +180,11 @@ expect:
       after: again
   at-end: [converged, {no-interface-left: peers-3}]
 """)
-    assert [one.what for one in done.verdicts if not one.held] == []
+    assert failed(done) == []
     assert set(done.seen["noticed"]) == {"evicted"}
 
 
-def test_whose_certificate_expired_is_no_member_and_is_told_so() -> None:
+def test_a_host_whose_certificate_expired_is_no_member_and_is_told_so() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, certified: 3 d}}\n"
     done = played("""
 timeline:
@@ -223,12 +208,12 @@ expect:
       within: 70 s
       after: all
 """, hosts=hosts)  # fmt: skip
-    assert [one.what for one in done.verdicts if not one.held] == []
+    assert failed(done) == []
     told = {(host, what) for _, host, what in done.seen["notes"]}
     assert {host for host, what in told if what == "membership-expired"} == {"guests-1", "guests-2"}
 
 
-def test_what_a_later_version_says_is_kept_as_it_was_said_and_harms_nobody() -> None:
+def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> None:
     hosts = "hosts: {peers: {count: 4}, upgraded: {count: 3, speaks: later}}\n"
     script = made("timeline: [{at: 20 s, restart: peers-2}]\nexpect: {at-end: [converged, one-leader]}\n", hosts)
     stage = SimulatedStage(script, 7, 1)
@@ -275,14 +260,10 @@ expect:
       within: 3 s
       after: other
 """, hosts=hosts)  # fmt: skip
-    assert [one.what for one in done.verdicts if not one.held] == []
+    assert failed(done) == []
 
 
 # The command.
-
-
-def scenario(*arguments: str) -> Result:
-    return CliRunner().invoke(main, arguments)
 
 
 @pytest.fixture
@@ -299,13 +280,13 @@ def test_a_run_says_by_its_status_whether_all_held(file: Path) -> None:
     assert "holds line 3: eventually: known-by-all" in held.stdout
     assert "power-off peers-" in held.stderr
     file.write_text(file.read_text().replace("5 s", "1 s"))
-    failed = scenario("run", str(file), "--nodes", "6", "--quiet")
-    assert failed.exit_code == FAILED
-    assert "FAILS line 3" in failed.stdout
-    assert f"again: smeg-scenario run {file} --nodes 6 --seed 1" in failed.stderr
+    failing = scenario("run", str(file), "--nodes", "6", "--quiet")
+    assert failing.exit_code == FAILED
+    assert "FAILS line 3" in failing.stdout
+    assert f"again: smeg-scenario run {file} --nodes 6 --seed 1" in failing.stderr
 
 
-def test_what_cannot_be_played_is_said_before(file: Path) -> None:
+def test_a_script_that_cannot_be_played_is_refused_before_the_run(file: Path) -> None:
     real = scenario("run", str(file), "--world", "real", "--nodes", "65")
     assert real.exit_code == IMPOSSIBLE
     assert "hint: at most --nodes 64" in real.stderr
@@ -320,7 +301,7 @@ def test_what_cannot_be_played_is_said_before(file: Path) -> None:
     assert "not in the simulated world: bounded: memory" in blind.stderr
 
 
-def test_what_a_world_does_not_see_stands_beside_the_verdict(file: Path) -> None:
+def test_a_verdict_names_the_checks_that_this_world_cannot_make(file: Path) -> None:
     file.write_text(HOSTS + "expect: {at-end: [bounded, one-leader]}\n")
     said = scenario("run", str(file), "--nodes", "6").stdout
     assert "at-end: bounded — it held (not checked here: bounded: memory)\n" in said
@@ -340,17 +321,13 @@ def test_a_number_of_hosts_that_a_script_cannot_have_is_refused_with_its_line(fi
 
 
 def test_an_actor_that_fails_is_a_failure_of_the_run(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(self: Heartbeat, now: float) -> None:
-        if now > 14.0:
-            raise ZeroDivisionError("put in")
-
-    monkeypatch.setattr(Heartbeat, "_excuse_own_stall", fail)
-    failed = scenario("run", str(file), "--nodes", "6", "--seeds", "2", "--quiet")
-    assert failed.exit_code == FAILED
-    assert failed.stdout.count("run: goes on to its end — heartbeat@") == 2
-    assert failed.stdout.count("FAILS made: 6 hosts") == 2
-    assert "ZeroDivisionError('put in')" in failed.stdout
-    assert "--seed 2" in failed.stderr
+    break_heartbeat_actor(monkeypatch)
+    failing = scenario("run", str(file), "--nodes", "6", "--seeds", "2", "--quiet")
+    assert failing.exit_code == FAILED
+    assert failing.stdout.count("run: goes on to its end — heartbeat@") == 2
+    assert failing.stdout.count("FAILS made: 6 hosts") == 2
+    assert "ZeroDivisionError('put in')" in failing.stdout
+    assert "--seed 2" in failing.stderr
 
 
 def test_check_and_list() -> None:
@@ -401,7 +378,7 @@ def test_a_record_replays_and_one_that_was_altered_does_not(tmp_path: Path, file
 
 
 @pytest.mark.parametrize("content", ["", "{}", "[]", "null", '{"form": 1}', '{"form": 2, "source": 5}'])
-def test_what_is_no_record_is_refused(tmp_path: Path, content: str) -> None:
+def test_a_file_that_is_no_record_is_refused(tmp_path: Path, content: str) -> None:
     path = tmp_path / "record.json"
     path.write_text(content)
     refused = scenario("replay", str(path))

@@ -222,12 +222,12 @@ def test_all_mistakes_are_told_at_once() -> None:
         ("expect: {eventually: [{converged: , within: 5 s}]}", "has no event to count from"),
     ],
 )
-def test_what_no_single_line_shows_is_found_too(extra: str, said: str) -> None:
+def test_mistakes_that_involve_several_lines_are_found(extra: str, said: str) -> None:
     text = f"hosts:\n  peers: {{count: rest}}\n  clients: {{count: 2, role: client}}\n{extra}\n"
     assert any(said in one for one in mistakes(text)), mistakes(text)
 
 
-def test_what_refers_to_no_event_may_stand_beside_several_of_one_verb() -> None:
+def test_an_expectation_without_an_event_is_allowed_beside_several_events_of_one_verb() -> None:
     text = """
 hosts: {peers: {count: rest}}
 timeline: [{kill: peers-1}, {after: known-by-all, start: peers-1}, {kill: peers-2}, {start: peers-2, as: back}]
@@ -280,7 +280,7 @@ def test_hosts_that_are_counted_are_as_many_as_they_are() -> None:
         check_hosts(parse("hosts: {peers: {count: 50 %}}", "made.yaml"), 50)
 
 
-def test_what_is_not_utf_8_is_told_with_its_line(tmp_path: Path) -> None:
+def test_invalid_utf_8_is_reported_with_its_line(tmp_path: Path) -> None:
     path = tmp_path / "old.yaml"
     path.write_bytes("hosts: {peers: {count: 3}}\nabout: caf\u00e9\n".encode("latin-1"))
     with pytest.raises(LocalError, match=r"old\.yaml:2: about: is not saved as UTF-8 .*'café'"):
@@ -399,7 +399,7 @@ def test_a_script_in_which_something_was_struck_out_does(data: st.DataObject) ->
     is_read_or_refused(RIGHT[:start] + data.draw(st.text(max_size=5)) + RIGHT[end:])
 
 
-def test_one_mistake_is_one_line_and_what_stands_elsewhere_is_not_wrong_because_of_it() -> None:
+def test_one_mistake_causes_only_one_message() -> None:
     text = """
 hosts:
   peers: {count: rest, rol: peer}
@@ -439,7 +439,7 @@ def test_a_scenario_that_is_not_there_is_told_by_the_one_that_was_meant() -> Non
     assert refused.value.problem.hint == "did you mean leader-dies?"
 
 
-def test_what_refers_to_itself_is_a_mistake() -> None:
+def test_a_reference_to_itself_is_a_mistake() -> None:
     assert is_read_or_refused("hosts: &a\n  peers: *a\ntimeline: &b [*b]\nexpect: &c {always: *c}\n") is None
 
 

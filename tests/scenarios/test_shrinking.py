@@ -7,12 +7,10 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
 from hypothesis import given
 from hypothesis import strategies as st
 
 from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
-from scenarios.run import main
 from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.writing import write
@@ -21,6 +19,7 @@ from scenarios.searching.drawing import draw
 from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
 from scenarios.searching.shrinking import Shrinking, Shrunk, story
 from tests.builders import QUICK
+from tests.scenarios.playing import scenario
 
 TEXT = """
 hosts: {peers: {count: rest}, clients: {count: 20 %, role: client}, edge: {count: 2}, right: {count: 3}}
@@ -59,7 +58,7 @@ def verbs(script: Script) -> list[str]:
     return [type(event.action).__name__ for event in script.timeline]
 
 
-def test_only_what_it_takes_is_left() -> None:
+def test_only_the_parts_that_cause_the_failure_are_left() -> None:
     def fails(script: Script, seed: int) -> bool:
         peers = next((group.count for group in script.hosts if group.name == "peers"), 0)
         return "Loss" in verbs(script) and isinstance(peers, int) and peers >= 5
@@ -74,7 +73,7 @@ def test_only_what_it_takes_is_left() -> None:
     assert not found.exhausted
 
 
-def test_what_an_event_hangs_on_stays_with_it() -> None:
+def test_an_event_keeps_the_events_that_it_depends_on() -> None:
     found = shrunk(failing(lambda script, seed: "Start" in verbs(script)))
     assert verbs(found.case.script) == ["PowerOff", "Start"]
 
@@ -92,7 +91,7 @@ def test_no_more_runs_are_made_than_are_allowed_and_the_best_so_far_is_given() -
     assert found.case.nodes < 50
 
 
-def test_another_failure_is_not_what_was_looked_for() -> None:
+def test_a_smaller_script_with_another_failure_is_not_taken() -> None:
     def play(case: Case, enough: Collection[str] = ()) -> Outcome:
         return Outcome({"no-loop" if len(case.script.timeline) > 3 else "one-leader": "it was"})
 
@@ -129,7 +128,7 @@ expect:
     assert [event.name for event in found.case.script.timeline] == ["other"]
 
 
-def test_who_presses_ctrl_c_has_the_best_so_far() -> None:
+def test_ctrl_c_returns_the_smallest_script_so_far() -> None:
     runs: list[Case] = []
 
     def play(case: Case, enough: Collection[str] = ()) -> Outcome:
@@ -206,7 +205,7 @@ expect: {eventually: [{converged: , within: 9 s, after: kill}]}
         ("loss: {share: 50 %, lasts: 1 s}", "loss: 50 %"),
     ],
 )
-def test_what_undoes_a_fault_stays_as_long_as_the_fault_does(fault: str, end: str) -> None:
+def test_the_end_of_a_fault_stays_as_long_as_the_fault_does(fault: str, end: str) -> None:
     script = parse(UNDONE % (fault, end), "made.yaml")
     alone, neither = without_events(script, {1}), without_events(script, {0, 1})
     assert alone is not None
@@ -224,14 +223,14 @@ def test_what_undoes_a_fault_stays_as_long_as_the_fault_does(fault: str, end: st
         ("clock: {hosts: peers-3, jump: 4 h}", "clock: {hosts: peers-3, jump: 1 h}"),
     ],
 )
-def test_what_undoes_nothing_can_be_spared(fault: str, end: str) -> None:
+def test_an_event_that_ends_no_fault_can_be_removed(fault: str, end: str) -> None:
     script = parse(UNDONE % (fault, end), "made.yaml")
     alone = without_events(script, {1})
     assert alone is not None
     assert undoes_as_much(script, alone)
 
 
-def test_what_counts_from_a_removed_event_happens_at_its_time() -> None:
+def test_events_after_a_removed_one_keep_their_times() -> None:
     text = """
 hosts: {peers: {count: 3}}
 timeline: [{at: 4 s, kill: leader}, {wait: 20 s, delay: 0}, {wait: 10 s, loss: 0 %}, {at: 50 s, heal: }]
@@ -242,10 +241,6 @@ timeline: [{at: 4 s, kill: leader}, {wait: 20 s, delay: 0}, {wait: 10 s, loss: 0
 
 
 # The command.
-
-
-def scenario(*arguments: str) -> Result:
-    return CliRunner().invoke(main, arguments)
 
 
 @pytest.fixture
@@ -282,7 +277,7 @@ def test_a_smaller_script_does_not_take_the_place_of_the_one_that_is_shrunk(tmp_
     assert file.read_text() == before
 
 
-def test_a_search_that_has_nowhere_to_go_or_nothing_to_play_ends_before_it_begins(tmp_path: Path, file: Path) -> None:
+def test_an_unwritable_output_or_an_unplayable_script_is_refused_before_the_search(tmp_path: Path, file: Path) -> None:
     (tmp_path / "none").touch()
     refused = scenario("shrink", str(file), "--nodes", "12", "--out", str(tmp_path / "none" / "small.yaml"))
     assert refused.exit_code == IMPOSSIBLE
@@ -295,7 +290,7 @@ def test_a_search_that_has_nowhere_to_go_or_nothing_to_play_ends_before_it_begin
     assert sorted(path.name for path in tmp_path.iterdir()) == ["made.yaml", "none"], "nothing is left of the try"
 
 
-def test_what_does_not_fail_is_not_shrunk(tmp_path: Path, file: Path) -> None:
+def test_a_script_that_does_not_fail_is_not_shrunk(tmp_path: Path, file: Path) -> None:
     file.write_text("hosts: {peers: {count: 3}}\nexpect: {at-end: [one-leader]}\nlasts: 1 s\n")
     refused = scenario("shrink", str(file), "--seeds", "2", "--out", str(tmp_path / "small.yaml"))
     assert refused.exit_code == IMPOSSIBLE

@@ -83,7 +83,7 @@ def test_one_way_takes_a_lognormal_time_and_later_messages_may_overtake() -> Non
     assert b.at[int(MANY * 0.84)] == pytest.approx(MEDIAN_LATENCY * 1.65, rel=0.15), "a deviation of half in the log"
 
 
-def test_what_is_sent_is_counted_with_what_each_message_costs_besides() -> None:
+def test_sent_bytes_include_the_overhead_of_each_message() -> None:
     line = Line("a", "b")
     a, b = line.ends
     line.network.loss = 1.0
@@ -106,7 +106,7 @@ def test_the_first_message_to_somebody_waits_for_the_handshake_in_either_directi
     assert a.at[0] - start == pytest.approx(MEDIAN_LATENCY), "the other way on the same connection"
 
 
-def test_all_that_is_said_while_a_connection_is_made_waits_for_it_from_either_end() -> None:
+def test_messages_from_both_ends_wait_until_the_connection_is_made() -> None:
     line = Line("a", "b", sigma=0.0)
     a, b = line.ends
     line.send(a, b, b"first", b"second")
@@ -176,7 +176,7 @@ def test_a_pair_can_be_blocked_one_way() -> None:
     assert len(line.reach()) == 2
 
 
-def test_who_cannot_be_reached_both_ways_seems_to_be_off() -> None:
+def test_a_host_that_cannot_be_reached_in_both_directions_seems_to_be_off() -> None:
     line = Line("a", "b")
     a, b = line.ends
 
@@ -196,7 +196,7 @@ def test_who_cannot_be_reached_both_ways_seems_to_be_off() -> None:
 # Hosts.
 
 
-def test_a_daemon_that_is_gone_resets_the_connections_of_who_watches_it_and_refuses_others() -> None:
+def test_a_daemon_that_is_gone_resets_watched_connections_and_refuses_others() -> None:
     line = Line("a", "b", "c")
     a, b, c = line.ends
     for end in (a, c):
@@ -224,7 +224,7 @@ def test_a_host_that_is_off_says_nothing() -> None:
     assert not line.heard(a, b)
 
 
-def test_what_was_on_its_way_to_a_daemon_that_ends_is_gone() -> None:
+def test_messages_in_flight_to_a_daemon_that_ends_are_lost() -> None:
     for end in (Network.refuse, Network.power_off):
         line = Line("a", "b")
         a, b = line.ends

@@ -8,11 +8,9 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from click.testing import CliRunner, Result
 
 from scenarios.playing.statuses import FAILED, HELD, IMPOSSIBLE
 from scenarios.real.hosts import children
-from scenarios.run import main
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import Case, Outcome, attempt
 from scenarios.searching.soaking import MOST_KEPT, Account, load, save
@@ -21,13 +19,10 @@ from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.own_line import OwnLine
 from tests.edges.devices import until
+from tests.scenarios.playing import break_heartbeat_actor, scenario
 
 
-def scenario(*arguments: str) -> Result:
-    return CliRunner().invoke(main, arguments)
-
-
-def test_it_counts_what_it_survives_and_goes_on_where_it_ended(tmp_path: Path) -> None:
+def test_a_soak_counts_its_scripts_and_continues_where_it_ended(tmp_path: Path) -> None:
     # This seed draws a short script with few hosts.
     first = scenario("soak", "--hours", "0.005", "--minutes", "1", "--seed", "46", "--keep", str(tmp_path))
     assert first.exit_code == HELD, first.output
@@ -74,7 +69,7 @@ def test_an_account_adds_up() -> None:
 @pytest.mark.parametrize(
     "content", ["", "[]", '{"form": 2}', '{"form": 1, "version": "1", "first": -1, "following": 2}']
 )
-def test_what_is_no_account_is_refused(tmp_path: Path, content: str) -> None:
+def test_a_file_that_is_no_account_is_refused(tmp_path: Path, content: str) -> None:
     (tmp_path / "soak.json").write_text(content)
     refused = scenario("soak", "--minutes", "0", "--keep", str(tmp_path))
     assert refused.exit_code == IMPOSSIBLE
@@ -107,11 +102,7 @@ def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: py
 
 
 def test_an_actor_that_fails_is_a_kind_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
-    def fail(self: Heartbeat, now: float) -> None:
-        if now > 14.0:
-            raise ZeroDivisionError("put in")
-
-    monkeypatch.setattr(Heartbeat, "_excuse_own_stall", fail)
+    break_heartbeat_actor(monkeypatch)
     found = attempt(Case(parse("hosts: {peers: {count: 3}}\n", "made.yaml"), 3, 1))
     assert list(found.failures) == ["heartbeat failed: ZeroDivisionError"]
 

@@ -9,27 +9,9 @@ import pytest
 
 from scenarios.playing.director import Director
 from scenarios.playing.stage import Seen
-from scenarios.playing.verdicts import Play, Verdict
 from scenarios.script.reading import parse
 from scenarios.simulated.stage import SimulatedStage
-
-HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
-
-
-def played(text: str, nodes: int = 6, seed: int = 1, hosts: str = HOSTS) -> Play:
-    script = parse(hosts + text, "made.yaml")
-    stage = SimulatedStage(script, nodes, seed)
-    return Director(script, stage, nodes, seed).play()
-
-
-def verdict(done: Play, about: str) -> Verdict:
-    (found,) = (one for one in done.verdicts if about in one.about)
-    return found
-
-
-def failed(done: Play) -> list[str]:
-    return [f"{one.about}: {one.what}" for one in done.verdicts if not one.held]
-
+from tests.scenarios.playing import HOSTS, failed, played, verdict
 
 # At the end.
 
@@ -46,7 +28,7 @@ class TellsLate(SimulatedStage):
 
 
 @pytest.mark.parametrize(("until", "held"), [(2.0, True), (4.0, False)])
-def test_what_does_not_hold_at_the_end_has_a_moment_more(until: float, held: bool) -> None:
+def test_a_check_at_the_end_has_a_short_grace_period(until: float, held: bool) -> None:
     script = parse(
         HOSTS + "timeline: [{at: 0 s, loss: {share: 1 %, lasts: 1 s}}]\nexpect: {at-end: [converged]}\nlasts: 9 s\n",
         "made.yaml",
@@ -60,7 +42,7 @@ def test_what_does_not_hold_at_the_end_has_a_moment_more(until: float, held: boo
 # The event that a verdict refers to.
 
 
-def test_what_refers_to_no_event_counts_from_the_last_one_though_others_have_its_verb() -> None:
+def test_an_expectation_without_an_event_counts_from_the_last_event() -> None:
     done = played("""
 timeline: [{at: 2 s, power-off: peers-2}, {at: 12 s, start: peers-2}, {at: 20 s, power-off: [peers-3, peers-4]}]
 expect: {eventually: [{known-by-all: , within: 1 s}]}
@@ -71,7 +53,7 @@ expect: {eventually: [{known-by-all: , within: 1 s}]}
     assert "has not noticed it for peers-3, peers-4" in known.what
 
 
-def test_an_event_that_cannot_be_done_fails_by_itself_and_not_what_counts_from_later_ones() -> None:
+def test_an_impossible_event_does_not_fail_expectations_about_later_ones() -> None:
     done = played("""
 timeline:
   - {at: 1 s, start: down}
@@ -93,7 +75,7 @@ timeline: [{at: 1 s, power-off: peers-2}, {after: converged, start: peers-2}, {a
     assert words.startswith("kill: this was impossible: its time was 2 s, and the previous event lasted until ")
 
 
-def test_who_is_no_member_cannot_leave_and_who_is_one_cannot_join() -> None:
+def test_only_members_can_leave_and_only_others_can_join() -> None:
     hosts = "hosts: {peers: {count: rest}, guests: {count: 2, begins: outside}}\n"
     done = played("""
 timeline:
@@ -126,7 +108,7 @@ expect:
     ]
 
 
-def test_who_founds_a_mesh_is_a_member_as_long_as_it_lives() -> None:
+def test_the_membership_of_the_founder_does_not_expire() -> None:
     done = played("""
 timeline: [{at: 2 s, clock: {hosts: everyone, jump: 2 h}}]
 expect: {at-end: [converged, one-leader]}
@@ -163,7 +145,7 @@ lasts: 40 s
         ("restart: {hosts: peers-2, away: 20 s}", "power-off: peers-2", "peers-2 went again"),
     ],
 )
-def test_what_was_undone_before_all_knew_it_is_known_to_nobody(event: str, later: str, why: str) -> None:
+def test_known_by_all_fails_for_an_event_that_was_undone_too_soon(event: str, later: str, why: str) -> None:
     done = played(f"""
 timeline: [{{at: 2 s, {event}, as: first}}, {{wait: 100 ms, {later}, as: later}}]
 expect: {{eventually: [{{known-by-all: first, within: 10 s, after: first}}]}}
@@ -176,7 +158,7 @@ lasts: 15 s
 # Verdicts while links are cut.
 
 
-def test_whom_nobody_hears_is_to_be_thought_dead_and_it_is_not_known_at_once() -> None:
+def test_an_isolated_host_is_expected_to_be_thought_dead_after_a_while() -> None:
     done = played("""
 timeline: [{at: 5 s, isolate: leader, as: mute}, {at: 20 s, start: [peers-1, down], as: later}, {at: 40 s, heal: }]
 expect:
@@ -194,7 +176,7 @@ expect:
 @pytest.mark.parametrize(
     "fault", ["isolate: {hosts: peers-2, receiving: yes}", "flap: {hosts: peers-2, lasts: 25 s, down: 25 s}"]
 )
-def test_what_is_thought_of_who_hears_nobody_or_flaps_is_neither_right_nor_wrong(fault: str) -> None:
+def test_any_state_is_accepted_for_a_host_that_receives_nothing_or_flaps(fault: str) -> None:
     done = played(f"""
 timeline: [{{at: 5 s, {fault}}}, {{at: 15 s, power-off: peers-3, as: death}}, {{at: 45 s, heal: }}]
 expect:
@@ -205,7 +187,7 @@ expect:
     assert failed(done) == []
 
 
-def test_what_is_so_from_the_start_always_holds() -> None:
+def test_checks_always_hold_in_a_mesh_without_events() -> None:
     done = played("expect: {always: [one-leader, converged, same-address, {reachable: everyone}, no-loop]}\n")
     assert failed(done) == []
     assert len(done.verdicts) == 5
@@ -232,7 +214,7 @@ lasts: 1 s
     assert [one.held for one in done.verdicts] == [False] * 8, failed(done)
 
 
-def test_who_has_left_has_no_address_that_could_be_the_same() -> None:
+def test_same_address_fails_for_hosts_that_have_left() -> None:
     done = played("""
 timeline: [{leave: peers-2}, {evict: peers-3}]
 expect: {at-end: [{same-address: [peers-2, peers-3]}, {same-address: everyone}]}
@@ -255,7 +237,7 @@ def test_a_member_that_has_no_address_any_more_has_not_the_same(monkeypatch: pyt
     assert "peers-3 had" in words
 
 
-def test_what_is_known_is_known_in_the_mesh_in_which_it_happened() -> None:
+def test_known_by_all_is_checked_in_the_mesh_of_the_event() -> None:
     hosts = "hosts: {home: {count: 3}, office: {count: 3}, edge: {count: 1}}\n"
     done = played("""
 meshes: {home: [home], office: [office]}
@@ -270,7 +252,7 @@ expect:
     assert words.endswith("none of the hosts of this event is in home")
 
 
-def test_who_leads_is_one_of_the_members() -> None:
+def test_one_leader_fails_while_the_leader_is_no_member() -> None:
     done = played("""
 timeline: [{at: 2 s, leave: leader}]
 expect: {eventually: [{one-leader: , within: 0}, {one-leader: , within: 5 s}]}
@@ -279,7 +261,7 @@ expect: {eventually: [{one-leader: , within: 0}, {one-leader: , within: 5 s}]}
     assert "all follow " in words, "nobody has heard yet that it has left"
 
 
-def test_who_is_off_has_an_address_from_the_start() -> None:
+def test_a_member_that_begins_off_has_an_address_from_the_start() -> None:
     hosts = "hosts: {peers: {count: rest}, sleepers: {count: 1, begins: off}, guests: {count: 1, begins: outside}}\n"
     done = played("""
 timeline: [{start: sleepers}]
@@ -300,7 +282,7 @@ lasts: 1 s
 # Messages, and the ways that packets take.
 
 
-def test_what_leads_through_somebody_arrives_there() -> None:
+def test_leads_through_fails_if_packets_do_not_arrive() -> None:
     hosts = 'hosts: {peers: {count: 3}, exits: {count: 2, advertises: "2001:db8::/32"}}\n'
     done = played("""
 timeline: [{power-off: exits, at: 2 s}]
@@ -314,7 +296,7 @@ expect:
     assert "lost between peers-1 and exits-" in lost.what
 
 
-def test_who_starts_later_is_looked_at_from_then_on() -> None:
+def test_a_host_that_starts_later_is_checked_from_then_on() -> None:
     hosts = "hosts: {peers: {count: 3}, late: {count: 2, begins: off}}\n"
     done = played("""
 timeline: [{at: 2 s, heal: , as: before}, {at: 6 s, start: late}, {at: 30 s, partition: [late, rest]}]
@@ -327,7 +309,7 @@ expect:
     assert eventually.held, eventually.what
 
 
-def test_who_is_drawn_for_a_check_is_the_same_each_time() -> None:
+def test_random_hosts_of_a_check_are_drawn_only_once() -> None:
     done = played("""
 timeline: [{at: 2 s, partition: [4 of peers, rest]}]
 expect:
@@ -341,13 +323,13 @@ expect:
     assert 0 < len(failed(done)) < 4
 
 
-def test_a_prefix_of_one_address_has_a_way_too() -> None:
+def test_leads_through_works_for_a_prefix_of_one_address() -> None:
     hosts = 'hosts: {peers: {count: 3}, exits: {count: 1, advertises: "2001:db8::1/128"}}\n'
     expected = 'expect: {at-end: [{leads-through: {hosts: peers, prefix: "2001:db8::1/128", over: exits}}]}\n'
     assert failed(played(expected, nodes=4, hosts=hosts)) == []
 
 
-def test_ways_that_are_cut_are_no_share_of_those_behind_the_cut() -> None:
+def test_packets_that_are_cut_off_count_for_no_bridge() -> None:
     hosts = "hosts: {left: {count: 3}, right: {count: 3}, edge: {count: 2}}\n"
     done = played("""
 meshes: {a: [left], b: [right]}
@@ -359,7 +341,7 @@ expect: {eventually: [{shares-within: {factor: 2, hosts: left, to: right, over: 
     assert words.endswith("no packet passes any of them")
 
 
-def test_what_was_ever_sent_counts_at_the_end() -> None:
+def test_the_highest_rate_of_the_run_counts_at_the_end() -> None:
     done = played("""
 timeline: [{at: 15 s, kill: 4 of peers}, {wait: 15 s, start: of kill}, {wait: 1 min, resume: everyone}]
 expect: {always: [{bounded: {rate: 10}}], at-end: [{bounded: {rate: 10}}, {bounded: {rate: 100}}]}
@@ -403,9 +385,7 @@ expect: {at-end: [{outage: 5 s}]}
 
 
 @pytest.mark.parametrize(("start", "last", "becomes"), [("", "stop", "daemon down"), ("start: peers-2", "start", "up")])
-def test_what_is_told_one_that_stands_still_comes_about_when_it_goes_on_and_no_sooner(
-    start: str, last: str, becomes: str
-) -> None:
+def test_a_paused_host_stops_or_starts_only_when_it_is_resumed(start: str, last: str, becomes: str) -> None:
     done = played(f"""
 timeline:
   - {{at: 2 s, pause: peers-2}}

@@ -24,7 +24,7 @@ def truth(*acts: tuple[type[a.Start | a.Stop | a.Kill | a.PowerOff | a.Pause | a
     return made
 
 
-def test_who_is_off_or_down_should_be_thought_dead_and_who_is_back_soon_not_any_more() -> None:
+def test_a_host_should_be_thought_dead_while_it_is_down_and_alive_soon_after_its_return() -> None:
     made = truth((a.Kill, "peers-1", 1.0), (a.PowerOff, "peers-2", 1.0))
     assert made.should_be_silent("demo", "peers-3") == {"peers-1", "peers-2", "late-1"}
     made.note(Act(a.Start(EVERYONE), ("peers-1", "late-1")), 9.0)
@@ -33,7 +33,7 @@ def test_who_is_off_or_down_should_be_thought_dead_and_who_is_back_soon_not_any_
     assert not made.may_be_thought_dead("peers-1", "peers-3", 9.1 + SETTLES)
 
 
-def test_who_stood_still_is_to_blame_for_what_it_thinks_and_nobody_for_thinking_it_dead() -> None:
+def test_a_paused_host_may_be_thought_dead_but_may_not_think_others_dead() -> None:
     made = truth((a.Pause, "peers-1", 1.0))
     assert made.may_be_thought_dead("peers-1", "peers-2", 4.0)
     made.note(Act(a.Pause(EVERYONE), ("peers-1",), undo=True), 9.0)
@@ -53,7 +53,7 @@ def test_each_side_of_a_partition_may_think_the_other_dead_and_should() -> None:
     assert not made.may_be_thought_dead("peers-3", "peers-1", 100.1 + SETTLES)
 
 
-def test_those_whom_another_partition_brings_together_may_think_each_other_dead_for_a_while() -> None:
+def test_hosts_that_a_new_partition_reconnects_may_think_each_other_dead_for_a_while() -> None:
     made = truth()
     made.note(Act(a.Partition(()), (), (HOSTS[:2], HOSTS[2:])), 1.0)  # type: ignore[arg-type]
     assert not made.may_be_thought_dead("peers-2", "peers-1", 1.1)
@@ -62,7 +62,7 @@ def test_those_whom_another_partition_brings_together_may_think_each_other_dead_
     assert not made.may_be_thought_dead("peers-3", "peers-1", 20.1 + SETTLES)
 
 
-def test_what_means_nothing_for_a_host_changes_nothing() -> None:
+def test_an_event_without_effect_on_a_host_changes_nothing() -> None:
     made = truth((a.Pause, "late-1", 1.0), (a.Kill, "late-1", 2.0), (a.Resume, "late-1", 3.0))
     assert made.standing["late-1"] is Standing.OFF
     made = truth((a.Pause, "peers-1", 1.0), (a.Start, "peers-1", 2.0))

@@ -101,6 +101,6 @@ def test_a_peer_that_lost_its_power_hears_of_its_clients_anew() -> None:
     assert found_after(played(text + reached("clients", "back"))) < 10.0
 
 
-def test_who_is_told_to_end_has_no_interface_from_then_on() -> None:
+def test_a_stopped_daemon_has_no_interface() -> None:
     lost = "expect: {eventually: [{unreachable: {hosts: peers-1, to: peers-2}, within: 0.5 s}]}\n"
     assert found_after(played("timeline: [{stop: peers-2}]\n" + lost), "unreachable") < 0.5

@@ -1,0 +1,54 @@
+"""Plays scripts in the simulated world, directly or by `smeg-scenario`, and picks verdicts from the result."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from scenarios.playing.director import Director
+from scenarios.playing.verdicts import Play, Verdict
+from scenarios.run import main
+from scenarios.script.reading import parse
+from scenarios.simulated.stage import SimulatedStage
+from smeg.liveness.core import Heartbeat
+
+HOSTS = "hosts: {peers: {count: rest}, clients: {count: 2, role: client, nat: yes}}\n"
+
+
+def played_on_stage(text: str, nodes: int = 6, hosts: str = HOSTS) -> tuple[Play, SimulatedStage]:
+    script = parse(hosts + text, "made.yaml")
+    stage = SimulatedStage(script, nodes, 1)
+    return Director(script, stage, nodes, 1).play(), stage
+
+
+def played(text: str, nodes: int = 6, hosts: str = HOSTS) -> Play:
+    return played_on_stage(text, nodes, hosts)[0]
+
+
+def verdict(done: Play, about: str) -> Verdict:
+    (found,) = (one for one in done.verdicts if about in one.about)
+    return found
+
+
+def failed(done: Play) -> list[str]:
+    return [f"{one.about}: {one.what}" for one in done.verdicts if not one.held]
+
+
+def scenario(*arguments: str | Path) -> Result:
+    """Run `smeg-scenario` in this process."""
+    return CliRunner().invoke(main, [os.fspath(argument) for argument in arguments])
+
+
+def break_heartbeat_actor(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Every Heartbeat actor raises `ZeroDivisionError` from second 14 on."""
+    settle = Heartbeat.settle
+
+    def failing(self: Heartbeat, now: float) -> object:
+        if now > 14.0:
+            raise ZeroDivisionError("put in")
+        return settle(self, now)
+
+    monkeypatch.setattr(Heartbeat, "settle", failing)
