@@ -24,7 +24,7 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.desired_state import View
-from smeg.device.former_keys import beside
+from smeg.device.former_keys import second_interface
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
@@ -104,12 +104,12 @@ class DeviceActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._released:
             return []
-        self._throttle.dirty |= self._target.hear(message)
+        self._throttle.dirty |= self._target.update(message)
         self._throttle.handle(message)
         self._tunnels.handle(message, now)
         match message:
             case m.MembersChanged() | m.LivenessChanged() | m.LinksMade() | m.MembersFoundAt():
-                return self._target.left()
+                return self._target.inherited_paths()
             case m.PathsChanged():
                 self._relays_for_peers = message.relays
             case m.DeviceConfigured():
@@ -118,7 +118,7 @@ class DeviceActor(Actor):
             case m.Resolved():
                 self._throttle.dirty |= self._target.choose_again(self._interface.planned, now)
             case m.Readable():
-                if self._tunnels.port.hear(now) or not self._host.hear(now):
+                if self._tunnels.port.receive(now) or not self._host.notice_changes(now):
                     self._tunnels.poll_soon(now)
         return []
 
@@ -131,7 +131,7 @@ class DeviceActor(Actor):
 
     def _act(self, schedule: Schedule) -> list[Message]:
         now, out = schedule.now, list[Message]()
-        if (hook := self._hooks.look(schedule)) is not None:
+        if (hook := self._hooks.poll(schedule)) is not None:
             out += self._after_hook(hook, now)
         if self._released:
             return out
@@ -143,7 +143,7 @@ class DeviceActor(Actor):
             out += self._check(now)
         if self._host.is_due(schedule):
             out += self._update_host() if self._interface.is_in_place() else self._check(now)
-        self._former.tick(schedule)
+        self._former.act(schedule)
         if self._interface.backend is None:
             return out
         if self._interface.needs_plan:
@@ -152,7 +152,7 @@ class DeviceActor(Actor):
         if self._throttle.is_due(len(self._target.view.members), schedule):
             return out + self._apply(self._interface.backend, now)
         for message in self._tunnels.act(schedule):
-            self._throttle.dirty |= self._target.hear(message)
+            self._throttle.dirty |= self._target.update(message)
             out.append(message)
         return out
 
@@ -177,7 +177,10 @@ class DeviceActor(Actor):
         self._tunnels.opened(now)
         port, relays = state.listen_port, self._tunnels.port.can_pass_on
         taken = self._ports[0] if port != self._ports[0] else 0
-        return [m.DeviceReady(self.mesh, self._interface.name, backend.kind, port, taken, relays), *self._target.left()]
+        return [
+            m.DeviceReady(self.mesh, self._interface.name, backend.kind, port, taken, relays),
+            *self._target.inherited_paths(),
+        ]
 
     def _after_hook(self, hook: Hook, now: float) -> list[Message]:
         """A hook has ended. Do the step that follows it."""
@@ -237,7 +240,7 @@ class DeviceActor(Actor):
         key_is_published = state.public_key == self._interface.public_key
         if not key_is_published:
             # Get the interface ready, because the members will send packets as soon as they know the key.
-            state = beside(state, self.mesh, self._interface.public_key, state.listen_port, leads=False)
+            state = second_interface(state, self.mesh, self._interface.public_key, state.listen_port, leads=False)
         self._tunnels.handshakes.change_relays(relays_before)
         try:
             operations, added = self._interface.change(backend, state)
@@ -246,11 +249,11 @@ class DeviceActor(Actor):
             if self._interface.backend is None:
                 self._reopen_at = now + RETRY_AFTER
                 self._host.listen()
-                self._hooks.again()
+                self._hooks.reset()
             return [m.DeviceFailed(self.mesh, error.problem)]
         if key_is_published:
             view = self._target.view
-            self._former.follow(self._target.told(), view.members, view.own in view.rekeyed, now)
+            self._former.follow(self._target.reported_state(), view.members, view.own in view.rekeyed, now)
         self._tunnels.changed(added, now)
         out = self._update_host()
         # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
@@ -259,13 +262,17 @@ class DeviceActor(Actor):
             self._version += 1
             if state.addresses:
                 self._hooks.begin(Hook.POST_UP, now, map(str, sorted(state.addresses)))
-            out.append(m.DeviceApplied(self.mesh, self._version, self._target.told(), dict(self._interface.operations)))
+            out.append(
+                m.DeviceApplied(
+                    self.mesh, self._version, self._target.reported_state(), dict(self._interface.operations)
+                )
+            )
         return [*out, *self._target.preshared(state)]
 
     def _check(self, now: float) -> list[Message]:
         """Check whether the interface and the host are still as planned."""
         self._throttle.dirty |= self._target.drop_expired()
-        self._former.look(now)
+        self._former.check(now)
         backend = self._interface.backend
         if backend is None:
             return []
@@ -277,7 +284,7 @@ class DeviceActor(Actor):
         """Forward packets for others if they need it, and report what blocks traffic."""
         config = self._config
         need = self._target.view.forwarding(self._relays_for_peers, config.bridges, config.leads_beyond)
-        setting = self._host.pass_on(need, config.forwarding, config.opens_filters)
+        setting = self._host.ensure_forwarding(need, config.forwarding, config.opens_filters)
         if setting is not None:
             self.runtime.log("info", "forwarding turned on", mesh=self.mesh, what=setting.value)
         return self._report_warnings()

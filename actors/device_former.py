@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from actors.interface import Interface, OpenBackend
-from smeg.device.former_keys import beside
+from smeg.device.former_keys import second_interface
 from smeg.errors import LocalError
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.model.forwarding import NOTHING
@@ -18,12 +18,12 @@ from smeg.model.new_keys import KeptKey
 from smeg.schedule import Schedule
 
 TRY_AGAIN = 5.0
-"""seconds from a failure until the next attempt."""
+"""Seconds from a failure until the next attempt."""
 HAND_OVER = 0.25
-"""seconds for which packets from this host to members still leave by the former interface. After that, the members have
+"""Seconds for which packets from this host to members still leave by the former interface. After that, the members have
 heard of the new key."""
-CALM = 10.0
-"""seconds for which its tunnels stay as they are, because actors that have just started agree on paths again."""
+KEEP_TUNNELS_FOR = 10.0
+"""Seconds for which its tunnels stay as they are, because actors that have just started agree on paths again."""
 
 
 class FormerInterface:
@@ -42,7 +42,7 @@ class FormerInterface:
         self._target: DeviceState | None = None
         """The state that the present interface should have."""
         self._members = Members()
-        self._calm_at = 0.0
+        self._follows_at = 0.0
         """The time from which this interface has the same tunnels as the present one."""
         self._leads = True
         self._due: float | None = None
@@ -58,18 +58,18 @@ class FormerInterface:
             return
         first, self._target, self._members = self._target is None, target, members
         if first:
-            self._calm_at = now + CALM
-        self._settle(now)
+            self._follows_at = now + KEEP_TUNNELS_FOR
+        self._apply(now)
         if first:
             self._due = now + HAND_OVER
 
-    def tick(self, schedule: Schedule) -> None:
+    def act(self, schedule: Schedule) -> None:
         if schedule.is_due(self._due):
             now = schedule.now
-            self._due, self._leads = self._calm_at if now < self._calm_at else None, False
-            self._settle(now)
+            self._due, self._leads = self._follows_at if now < self._follows_at else None, False
+            self._apply(now)
 
-    def look(self, now: float) -> None:
+    def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another program has changed the interface."""
         if self._interface is None or self._kept is None:
             return
@@ -77,7 +77,7 @@ class FormerInterface:
             self.close()
         elif self._interface.backend is not None:
             if not self._interface.is_unchanged(self._interface.backend):
-                self._settle(now)
+                self._apply(now)
             self._interface.let_pass(NOTHING, manage=False)
 
     def close(self) -> None:
@@ -93,7 +93,7 @@ class FormerInterface:
             # The interface does not exist and cannot be created, so there is nothing to remove.
             return
 
-    def _settle(self, now: float) -> None:
+    def _apply(self, now: float) -> None:
         interface, kept, target = self._interface, self._kept, self._target
         if interface is None or kept is None or target is None:
             return
@@ -104,7 +104,7 @@ class FormerInterface:
             backend = interface.backend or interface.open((kept.port,))[0]
             # Only the present interface has routes to single members, which limit the size of packets.
             backend.narrow({})
-            wanted = beside(target, self._mesh, kept.public, kept.port, self._leads)
+            wanted = second_interface(target, self._mesh, kept.public, kept.port, self._leads)
             interface.change(backend, replace(wanted, peers=self._peers(interface, target, now)))
             interface.let_pass(NOTHING, manage=False)
         except LocalError:
@@ -113,7 +113,7 @@ class FormerInterface:
     def _peers(self, interface: Interface, target: DeviceState, now: float) -> Mapping[bytes, WgPeer]:
         """The peers of the present interface. At first this interface keeps its own peers, except those that are no
         longer members."""
-        if now >= self._calm_at or not interface.peers:
+        if now >= self._follows_at or not interface.peers:
             return target.peers
         keys = {member.standing.wireguard for member in self._members.table.values()}
         kept = {key: peer for key, peer in interface.peers.items() if key in keys or key in target.peers}

@@ -1,6 +1,6 @@
 """The hooks of one interface: which one is running, and which have failed.
 
-Hooks run in the background. The actor checks every `LOOK_EVERY` seconds whether the running one has ended.
+Hooks run in the background. The actor checks every `POLL_INTERVAL` seconds whether the running one has ended.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from smeg.errors import Problem
 from smeg.model.hooks import Hook, Hooks
 from smeg.schedule import Schedule
 
-LOOK_EVERY = 0.1
-"""seconds between two looks at a running command."""
+POLL_INTERVAL = 0.1
+"""Seconds between two polls of a running command."""
 DOWN_LIMIT = 3.0
-"""seconds for each hook that runs when an interface is removed. They are few, because a daemon that is told to end has
+"""Seconds for each hook that runs when an interface is removed. They are few, because a daemon that is told to end has
 to end soon."""
 
 
@@ -24,7 +24,7 @@ class DeviceHooks:
         self._hooks = hooks
         self._interface = interface
         self._run: HookRun | None = None
-        self._look_at = 0.0
+        self._poll_at = 0.0
         self._began: set[Hook] = set()
         self._failed: dict[Hook, Problem] = {}
         self._addresses: tuple[str, ...] = ()
@@ -58,19 +58,19 @@ class DeviceHooks:
         environment = self._hooks.environment(hook, self._interface, self._addresses)
         limit = self._hooks.limit if hook in (Hook.PRE_UP, Hook.POST_UP) else min(self._hooks.limit, DOWN_LIMIT)
         self._run = HookRun(hook, commands, environment, limit, now)
-        self._look_at = now
+        self._poll_at = now
         return True
 
     @property
     def is_running(self) -> bool:
         return self._run is not None
 
-    def look(self, schedule: Schedule) -> Hook | None:
+    def poll(self, schedule: Schedule) -> Hook | None:
         """The hook that has just ended, if any."""
-        if self._run is None or not schedule.is_due(self._look_at):
+        if self._run is None or not schedule.is_due(self._poll_at):
             return None
         if not self._run.look(schedule.now):
-            self._look_at = schedule.now + LOOK_EVERY
+            self._poll_at = schedule.now + POLL_INTERVAL
             return None
         run, self._run = self._run, None
         self._failed.pop(run.hook, None)
@@ -78,7 +78,7 @@ class DeviceHooks:
             self._failed[run.hook] = run.problem
         return run.hook
 
-    def again(self) -> None:
+    def reset(self) -> None:
         """The interface is gone. Its hooks run again when it is created again."""
         self._began.clear()
 

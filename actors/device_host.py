@@ -11,10 +11,10 @@ from smeg.errors import Problem
 from smeg.model.forwarding import Mode, Need, Setting, ensure
 from smeg.schedule import Schedule
 
-LOOK_SOON = 0.5
-"""Seconds from a change that the kernel reports until it is looked at, because more changes may follow."""
-REST = 20.0
-"""The pause after a look at the packet filters, as a multiple of the time that it took. Other programs may change
+CHECK_DELAY = 0.5
+"""Seconds from a change that the kernel reports until it is checked, because more changes may follow."""
+PAUSE_FACTOR = 20.0
+"""The pause after a check of the packet filters, as a multiple of the time that it took. Other programs may change
 something all the time."""
 
 
@@ -25,23 +25,23 @@ class DeviceHost:
         self._interface = interface
         self._watch = watch
         self._clock = clock
-        self._rests_until = 0.0
+        self._paused_until = 0.0
         self._closed = False
         self.problems: tuple[Problem, ...] = ()
         """The problems that keep this host from forwarding packets for others."""
         self._check_at: float | None = None
-        """When to look at the changes of other programs. None if there are none."""
+        """When to check the changes of other programs. None if there are none."""
 
     def listen(self) -> None:
         """Listen for changes while there is an interface. Call this whenever the interface was created or removed."""
         self._watch(self._interface.descriptors if not self._closed else ())
 
-    def hear(self, now: float) -> bool:
-        """Whether another program has changed something. If so, a look follows soon."""
-        heard = self._interface.heard()
-        if heard and self._check_at is None:
-            self._check_at = max(now + LOOK_SOON, self._rests_until)
-        return heard
+    def notice_changes(self, now: float) -> bool:
+        """Whether another program has changed something. If so, a check follows soon."""
+        changed = self._interface.has_changed()
+        if changed and self._check_at is None:
+            self._check_at = max(now + CHECK_DELAY, self._paused_until)
+        return changed
 
     def is_due(self, schedule: Schedule) -> bool:
         """Whether the caller has to check the host now."""
@@ -50,7 +50,7 @@ class DeviceHost:
             self._check_at = None
         return due
 
-    def pass_on(self, need: Need, mode: Mode, opens_filters: bool) -> Setting | None:
+    def ensure_forwarding(self, need: Need, mode: Mode, opens_filters: bool) -> Setting | None:
         """Forward packets for others as far as that is allowed. Returns the setting that was turned on for it."""
         if self._interface.backend is None:
             return None
@@ -58,7 +58,7 @@ class DeviceHost:
         began = self._clock()
         self.problems = (*problems, *self._interface.let_pass(need, opens_filters))
         ended = self._clock()
-        self._rests_until = ended + REST * (ended - began)
+        self._paused_until = ended + PAUSE_FACTOR * (ended - began)
         return setting
 
     def close(self) -> None:

@@ -18,13 +18,13 @@ from smeg.documents.keys import NodeKey
 from smeg.model.device import Table
 from smeg.schedule import Schedule
 
-ASKED = 0
+HOST_PING = 0
 """The number of an echo request that only tests whether a host is up."""
-ANSWER = 0.2
-"""seconds from such a request until the actor looks for the answer."""
+HOST_PING_WAIT = 0.2
+"""Seconds from such a request until the actor reads the reply."""
 
 
-class Measuring:
+class PathMeter:
     def __init__(self, interface: Interface, target: Target, underlay: Underlay) -> None:
         self._name = interface.name
         self._interface = interface
@@ -32,10 +32,10 @@ class Measuring:
         self._underlay = underlay
         self._paths = MeasuredPaths()
         self._sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
-        """The packet sizes that the interface was told last. None if it may still have those of an earlier daemon."""
-        self._told = m.PathsMeasured(target.view.mesh, 0, {})
+        """The packet sizes that the interface was given last. None if it may still have those of an earlier daemon."""
+        self._reported = m.PathsMeasured(target.view.mesh, 0, {})
         self._answers_at = inf
-        """When to look for the answer of a host."""
+        """When to read the reply to a ping of a host."""
 
     def opened(self) -> None:
         """The interface was opened. It may be another one than before."""
@@ -45,30 +45,30 @@ class Measuring:
         """This host exchanges packets with these members. If only small packets get through to one that uses a relay,
         the path to the relay may be the reason, so it is measured, too."""
         relayed = self._target.relayed
-        relays = {relayed[key] for key in self._paths.narrow() & relayed.keys()}
+        relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
         self._paths.used({*members, *relays}, self._target.view.mtu, now)
 
     def moved(self) -> None:
         """Packets may take other paths from now on."""
-        self._paths.begin()
+        self._paths.restart()
 
-    def ask(self, key: NodeKey, now: float) -> None:
+    def ping_host(self, key: NodeKey, now: float) -> None:
         """Test whether the host of a member is up."""
         member = self._target.view.members.get(key)
         if member is not None:
-            self._underlay.echo(self._name, member.address, ASKED, SMALL)
-            self._answers_at = now + ANSWER
+            self._underlay.echo(self._name, member.address, HOST_PING, SMALL)
+            self._answers_at = now + HOST_PING_WAIT
 
-    def look(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Read the answers, send the echo requests that are due, and report the results."""
-        if not schedule.is_due(min(self._answers_at, self._paths.next_look())):
+        if not schedule.is_due(min(self._answers_at, self._paths.next_deadline())):
             return []
         members, now, out = self._target.view.members, schedule.now, list[Message]()
         self._answers_at = inf
         for address, number, seconds in self._underlay.echoes():
             key = members.at(address)
-            if key is not None and number == ASKED:
-                out.append(m.HostAnswers(self._told.mesh, key))
+            if key is not None and number == HOST_PING:
+                out.append(m.HostAnswers(self._reported.mesh, key))
             elif key is not None:
                 self._paths.answered(key, number, seconds)
         for echo in self._paths.due(now):
@@ -77,10 +77,10 @@ class Measuring:
         device = self._interface.without_peers()
         if device is not None:
             sizes = route_sizes(self._target.view, device, self._paths.sizes())
-            if sizes != self._sizes and self._interface.narrow(sizes):
+            if sizes != self._sizes and self._interface.limit_packet_sizes(sizes):
                 self._sizes = sizes
         paths = self._paths.quality()
-        if paths == self._told.paths:
+        if paths == self._reported.paths:
             return out
-        self._told = m.PathsMeasured(self._told.mesh, self._told.version + 1, paths)
-        return [*out, self._told]
+        self._reported = m.PathsMeasured(self._reported.mesh, self._reported.version + 1, paths)
+        return [*out, self._reported]

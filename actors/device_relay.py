@@ -1,5 +1,4 @@
-"""Everything that an interface's host does on WireGuard's port beside WireGuard: it passes on packets between other
-members, and tries direct paths to members that are reached through a relay."""
+"""Shares WireGuard's UDP port with WireGuard: relays packets between other members, and sends and answers probes."""
 
 from __future__ import annotations
 
@@ -10,15 +9,15 @@ from typing import Protocol
 
 from actors.descriptors import Watch
 from smeg.device.path_probes import MAGIC, PathProbes
-from smeg.device.relaying import COOKIE, DATA, RESPONSE, Flow, Relaying
+from smeg.device.relaying import COOKIE, DATA, RESPONSE, Flow, RelayTable
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import Handshake
 
-LEARN_AGAIN, LEARN_SOON = 1.0, 0.05
-"""seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
+READ_AGAIN, READ_SOON = 1.0, 0.05
+"""Seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
 comes from an unknown endpoint."""
-OFFLOAD_DELAY, REST = 0.3, 20.0
-"""seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
+OFFLOAD_DELAY, PAUSE_FACTOR = 0.3, 20.0
+"""Seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
 MOST_ANSWERS = 64
 
 
@@ -52,7 +51,7 @@ class WireGuardPort(Protocol):
     def close(self) -> None: ...
 
 
-class Relay:
+class SharedPort:
     def __init__(
         self,
         own: bytes,
@@ -63,20 +62,20 @@ class Relay:
     ) -> None:
         """`own`: the public key of the interface. `tunnels` reads the state of all its peers. `clock`: monotonic
         seconds."""
-        self._relaying = Relaying(own)
+        self._table = RelayTable(own)
         self._probes = probes
         self._watch = watch
-        self._tunnels = tunnels
+        self._read_stats = tunnels
         self._clock = clock
         self._port: WireGuardPort | None = None
         self._relayed: frozenset[bytes] = frozenset()
-        self._learned_at = -inf
+        self._read_at = -inf
         self._sessions: frozenset[int] = frozenset()
-        self._tells_at: float | None = None
+        self._offload_at: float | None = None
         """When to tell the kernel about new sessions. It goes on passing on their packets while the daemon is down."""
         self._flows: frozenset[Flow] = frozenset()
         """The packets that the kernel passes on."""
-        self._rests_until = -inf
+        self._paused_until = -inf
         self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MOST_ANSWERS)
 
     @property
@@ -90,73 +89,73 @@ class Relay:
         self._port = port
         self._flows = frozenset(port.left())
         if self._flows:
-            self._relaying.learn(self._tunnels() or {}, (), self._clock())
-            self._relaying.resume(self._flows, self._clock())
+            self._table.set_endpoints(self._read_stats() or {}, (), self._clock())
+            self._table.resume(self._flows, self._clock())
         self._sessions = frozenset()
-        self._follow(port)
+        self._update_filter(port)
         self._watch(port.descriptors)
 
     def planned(self, relayed: Collection[bytes]) -> None:
         """The interface has new peers. Packets to `relayed` ones take other relays."""
         self._relayed = frozenset(relayed)
-        self._learned_at = -inf
+        self._read_at = -inf
 
-    def hear(self, now: float) -> bool:
+    def receive(self, now: float) -> bool:
         """Take in the packets that have arrived. Returns whether a direct path was found."""
         port, before = self._port, len(self._probes.answered)
         if port is None:
             return False
         for source, packet in port.received():
             if packet[: len(MAGIC)] == MAGIC:
-                answer = self._probes.hear(packet, source)
+                answer = self._probes.receive(packet, source)
                 if answer is not None:
                     port.send(answer, source)
                 continue
             # The data of a session may come from a new endpoint, because a NAT has changed the port.
-            known = self._relaying.knows(source)
-            if not (known and packet[:4] == DATA) and now - self._learned_at >= (LEARN_AGAIN if known else LEARN_SOON):
-                self._relaying.learn(self._tunnels() or {}, self._relayed, now)
-                self._learned_at = now
+            known = self._table.knows(source)
+            if not (known and packet[:4] == DATA) and now - self._read_at >= (READ_AGAIN if known else READ_SOON):
+                self._table.set_endpoints(self._read_stats() or {}, self._relayed, now)
+                self._read_at = now
                 if self._flows:
-                    self._speed_up(port)
-            places = self._relaying.pass_on(packet, source, now)
-            if not places and packet[:4] in (RESPONSE, COOKIE):
+                    self._offload(port)
+            endpoints = self._table.pass_on(packet, source, now)
+            if not endpoints and packet[:4] in (RESPONSE, COOKIE):
                 self._answers.append((source, packet))
-            if places and packet[:4] != DATA:
-                self._follow(port)
-            for place in places:
-                port.send(packet, place)
-        if self._tells_at is not None and now >= self._tells_at:
-            began, self._tells_at = self._clock(), None
-            self._speed_up(port)
+            if endpoints and packet[:4] != DATA:
+                self._update_filter(port)
+            for endpoint in endpoints:
+                port.send(packet, endpoint)
+        if self._offload_at is not None and now >= self._offload_at:
+            began, self._offload_at = self._clock(), None
+            self._offload(port)
             ended = self._clock()
-            self._rests_until = ended + REST * (ended - began)
+            self._paused_until = ended + PAUSE_FACTOR * (ended - began)
         return len(self._probes.answered) > before
 
-    def _speed_up(self, port: WireGuardPort) -> None:
-        flows = frozenset(self._relaying.flows())
+    def _offload(self, port: WireGuardPort) -> None:
+        flows = frozenset(self._table.flows())
         if flows != self._flows:
             self._flows = flows
             port.speed_up(flows)
 
-    def _follow(self, port: WireGuardPort) -> None:
+    def _update_filter(self, port: WireGuardPort) -> None:
         """Receive the data of new sessions, before the ends know that they have one."""
-        sessions = self._relaying.numbers()
+        sessions = self._table.session_numbers()
         if sessions != self._sessions:
-            self._tells_at = self._tells_at or max(self._clock() + OFFLOAD_DELAY, self._rests_until)
+            self._offload_at = self._offload_at or max(self._clock() + OFFLOAD_DELAY, self._paused_until)
             self._sessions = sessions
             port.take(sessions)
 
-    def end(self, one: bytes, other: bytes) -> None:
+    def end_sessions(self, one: bytes, other: bytes) -> None:
         """The packets between these two members take another path from now on."""
-        self._relaying.end(one, other)
+        self._table.end(one, other)
         if self._port is not None:
-            self._follow(self._port)
+            self._update_filter(self._port)
             if self._flows:
-                self._speed_up(self._port)
+                self._offload(self._port)
 
-    def next_look(self) -> float:
-        return inf if self._tells_at is None else self._tells_at
+    def next_poll(self) -> float:
+        return inf if self._offload_at is None else self._offload_at
 
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to this node's own handshakes since the last call, each with its source."""

@@ -48,7 +48,7 @@ class Underlay(Resolver, Protocol):
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
         """The echo replies since the last call: the sender, the number, and the seconds until the reply."""
 
-    def knock(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
+    def knock(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
 
     def answers(self) -> list[tuple[Endpoint, bytes]]:
@@ -84,17 +84,17 @@ class Target:
         self._wall = wall
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._applied = m.PresharedApplied(view.mesh, 0, {}, 0)
-        self._plain: DeviceState | None = None
+        self._state_without_keys: DeviceState | None = None
         """The last state, without preshared keys."""
         self._hops = Hops(frozenset(), {})
         """How the members are reached, in the last plan."""
-        self._left: Mapping[bytes, WgPeer] | None = None
+        self._inherited: Mapping[bytes, WgPeer] | None = None
         """Tunnels that an earlier daemon has left. They are kept here from the opening of the interface until the
         members are known."""
         self._statics: tuple[StaticClient, ...] = ()
         """All devices without a daemon that this node vouches for, also those that have expired."""
 
-    def hear(self, message: Message) -> bool:
+    def update(self, message: Message) -> bool:
         """Take in a message. Returns whether the interface may have to change."""
         before = self.view
         match message:
@@ -104,21 +104,21 @@ class Target:
                 relayed = self._hops.relayed.items()
                 left = {key: by for key, by in relayed if key in message.members and by in message.members}
                 self._hops = replace(self._hops, relayed=left)
-                self._divert()
+                self._update_diverted()
             case m.LivenessChanged():
                 self.view = replace(before, pruned=message.pruned, down=message.down)
             case m.PathsChanged():
                 self.view = replace(before, detours=message.hops, dialled=message.dialled)
                 self.endpoints.agreed(message.dialled, message.also_at)
                 self._wanted_by_tcp = message.by_tcp
-                self._divert()
-                self._reroute()
+                self._update_diverted()
+                self._update_tcp()
             case m.TunnelsSeen():
                 self._silent = message.silent.keys()
-                self._divert()
+                self._update_diverted()
             case m.TcpTunnels():
                 before_served, self._ports, self._served = self._served, message.begun, message.served
-                return self._reroute() or before_served != message.served
+                return self._update_tcp() or before_served != message.served
             case m.LinksMade():
                 self.endpoints.gossip_hosts = message.hosts
             case m.MembersFoundAt() if self.endpoints.found_at(message.places, before.members):
@@ -128,7 +128,7 @@ class Target:
             case m.DeviceConfigured():
                 self.view = replace(before, mtu=message.mtu, keepalive=message.keepalive, behind=message.behind)
             case m.KnocksExpected():
-                self.view = replace(before, knocks=message.keys)
+                self.view = replace(before, dial_back_keys=message.keys)
             case m.PresharedWanted():
                 self._preshared = message
                 return True
@@ -137,7 +137,7 @@ class Target:
                 return self.drop_expired()
         return self.view is not before
 
-    def _divert(self) -> None:
+    def _update_diverted(self) -> None:
         """A client reaches peers through its relay while their tunnels do not answer, unless their packets take the
         gossip connection."""
         candidates = self._silent - self._wanted_by_tcp if self.is_client() else ()
@@ -145,31 +145,31 @@ class Target:
         if silent != self.view.silent:
             self.view = replace(self.view, silent=silent)
 
-    def take_over(self, left: DeviceState, seen: Mapping[bytes, Handshake]) -> None:
+    def take_over(self, left: DeviceState, stats: Mapping[bytes, Handshake]) -> None:
         """Take over the interface as it was opened. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=left.listen_port)
         if left.peers and not self._preshared.version:
             keys = {key: peer.preshared for key, peer in left.peers.items() if peer.preshared is not None}
             self._preshared = replace(self._preshared, keys=keys, own=left.public_key)
-        lately = {key: each for key, each in seen.items() if has_session(each)}
-        self.endpoints.take_over({key: each.endpoint for key, each in lately.items() if each.endpoint is not None})
-        self._left = {key: peer for key, peer in left.peers.items() if key in lately}
+        recent = {key: each for key, each in stats.items() if has_session(each)}
+        self.endpoints.take_over({key: each.endpoint for key, each in recent.items() if each.endpoint is not None})
+        self._inherited = {key: peer for key, peer in left.peers.items() if key in recent}
 
-    def left(self) -> list[m.PathsLeft]:
+    def inherited_paths(self) -> list[m.PathsLeft]:
         """The paths that the earlier daemon had agreed on with others. They are reported once, as soon as the members
         are known."""
-        if self._left is None or self.view.own not in self.view.members:
+        if self._inherited is None or self.view.own not in self.view.members:
             return []
-        left, self._left = self._left, None
+        left, self._inherited = self._inherited, None
         hops = left_paths(self.view, left.values())
         keys = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
-        places = {key: left[wireguard].endpoint for key, wireguard in keys.items()}
-        dialled = {key: (place,) for key, place in places.items() if place is not None}
+        endpoints = {key: left[wireguard].endpoint for key, wireguard in keys.items()}
+        dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
         if hops:
             self.view = replace(self.view, detours=hops, dialled=dialled)
         return [m.PathsLeft(self.view.mesh, hops, dialled)]
 
-    def _reroute(self) -> bool:
+    def _update_tcp(self) -> bool:
         """Work out which members' packets take the gossip connection. Returns whether that has changed."""
         ports = {key: port for key, port in self._ports.items() if key in self._wanted_by_tcp}
         by_tcp = {key: Endpoint(LOCALHOST, port) for key, port in ports.items()}
@@ -196,7 +196,7 @@ class Target:
     def choose_again(self, peers: Container[bytes], now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has another endpoint now."""
-        return self.endpoints.look_again(peers, self.view, now)
+        return self.endpoints.choose_again(peers, self.view, now)
 
     def try_next(self, trials: Mapping[bytes, Trial], now: float) -> list[bytes]:
         """Choose the next endpoint for each of these peers. Returns the peers that have to be removed and added again
@@ -205,7 +205,7 @@ class Target:
 
     def silent(self, trials: Mapping[bytes, Trial]) -> dict[NodeKey, m.Silence]:
         """The members whose tunnels do not answer. Local ports that stand for the gossip connection are left out, and
-        so are members behind relays: they say nothing about the way to themselves."""
+        so are members behind relays: they say nothing about the direct path."""
         if not trials:
             return {}
         members = self.view.members.table.items()
@@ -221,13 +221,13 @@ class Target:
         if state is not None:
             self._hops = self.view.hops
             state = self.endpoints.keep_open(state, self.view)
-        self._plain, keys = state, self._preshared.keys
+        self._state_without_keys, keys = state, self._preshared.keys
         if state is None or not keys or self._preshared.own != state.public_key:
             return state
         secured = {key: replace(state.peers[key], preshared=keys[key]) for key in keys if key in state.peers}
         return replace(state, peers={**state.peers, **secured})
 
-    def serves(self, key: NodeKey, endpoint: Endpoint) -> bool:
+    def is_served_by_tcp(self, key: NodeKey, endpoint: Endpoint) -> bool:
         """Whether this endpoint stands for a gossip connection over which a member has begun to send its packets."""
         return endpoint == Endpoint(LOCALHOST, self._served.get(key, 0))
 
@@ -246,7 +246,7 @@ class Target:
         return (keys[member] for member, relay in self.relayed.items() if keys[relay] in relays)
 
     @property
-    def read_by_relays(self) -> frozenset[NodeKey]:
+    def decrypted_members(self) -> frozenset[NodeKey]:
         """The members whose packets relays have to decrypt."""
         return Relays(self.view.members, self.view.pruned).all_read()
 
@@ -255,10 +255,10 @@ class Target:
         """The members whose tunnels use a relay only until a direct path is found."""
         return {*self.view.dialled, *self.view.detours, *self.view.silent} & self.relayed.keys()
 
-    def sought(self, answers_again: AbstractSet[NodeKey], now: float) -> dict[bytes, tuple[Endpoint, ...]]:
+    def probe_targets(self, answers_again: AbstractSet[NodeKey], now: float) -> dict[bytes, tuple[Endpoint, ...]]:
         """The members to which a direct path is sought: diverted ones, and those that answer by UDP again. By WireGuard
         key, with the endpoints where they may be. There are none for members that have begun to use the gossip
-        connection, because these look for this node themselves."""
+        connection, because these probe this node themselves."""
         found = dict.fromkeys(self.wireguard_keys(self._served).values(), tuple[Endpoint, ...]())
         for member in map(self.view.members.get, self.diverted | answers_again):
             if member is None:
@@ -277,10 +277,10 @@ class Target:
                 self.endpoints.use(member, endpoint, self.view)
         return frozenset(found)
 
-    def told(self) -> DeviceState:
+    def reported_state(self) -> DeviceState:
         """The state that is reported to other actors: without preshared keys, and without peers that exist only for a
         moment."""
-        state, knocks = self._plain, self.view.knocks
+        state, knocks = self._state_without_keys, self.view.dial_back_keys
         assert state is not None, "the interface has a state"
         if not knocks:
             return state
@@ -288,11 +288,11 @@ class Target:
 
     def preshared(self, state: DeviceState) -> list[m.PresharedApplied]:
         """The preshared keys that the interface has now, if they have changed or if other ones were wanted."""
-        wanted, told = self._preshared, self._applied
+        wanted, report = self._preshared, self._applied
         keys = {key: peer.preshared for key in wanted.keys if (peer := state.peers.get(key)) and peer.preshared}
-        if told.version and (keys, wanted.version) == (told.keys, told.wanted):
+        if report.version and (keys, wanted.version) == (report.keys, report.wanted):
             return []
-        self._applied = m.PresharedApplied(told.mesh, told.version + 1, keys, wanted.version)
+        self._applied = m.PresharedApplied(report.mesh, report.version + 1, keys, wanted.version)
         return [self._applied]
 
     def published(self, key: NodeKey, now: float) -> tuple[Endpoint, ...]:
@@ -309,13 +309,13 @@ class Target:
         known = ((key, self.view.members.get(key)) for key in members)
         return {key: member.standing.wireguard for key, member in known if member is not None}
 
-    def shaken(self, seen: Mapping[bytes, Handshake]) -> frozenset[NodeKey]:
+    def direct_handshakes(self, stats: Mapping[bytes, Handshake]) -> frozenset[NodeKey]:
         """Members with a tunnel by agreement that has completed a handshake."""
         known = ((key, self.view.members.get(key)) for key in self.view.dialled if key not in self.relayed)
-        found = ((key, seen.get(member.standing.wireguard)) for key, member in known if member is not None)
+        found = ((key, stats.get(member.standing.wireguard)) for key, member in known if member is not None)
         return frozenset(key for key, tunnel in found if tunnel is not None and tunnel.age is not None)
 
-    def carriers(self, members: Iterable[NodeKey]) -> set[bytes]:
+    def tunnels_to(self, members: Iterable[NodeKey]) -> set[bytes]:
         """The WireGuard keys of the peers whose tunnels get the packets to these members."""
         hops = {self._hops.via(key) for key in members}
         return set(self.wireguard_keys(hop for hop in hops if hop is not None).values())

@@ -10,16 +10,16 @@ from collections.abc import Iterable, Mapping
 
 from actors.descriptors import Descriptors
 from actors.device_handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
-from actors.device_measuring import Measuring
-from actors.device_relay import Relay
+from actors.device_measuring import PathMeter
+from actors.device_relay import SharedPort
 from actors.device_target import Target, Underlay
 from actors.interface import Interface
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.path_probes import PathProbes
-from smeg.device.trials import NOTICED, Trials, has_session
-from smeg.device.tunnel_repairs import strayed
+from smeg.device.trials import WAKE_DELAY, Trials, has_session
+from smeg.device.tunnel_repairs import answered_through_relay
 from smeg.device.udp_tests import UdpTests
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -57,9 +57,11 @@ class TunnelMonitor:
         self._trials = Trials(interface.public_key, self._slack)
         self._udp = UdpTests(interface.private_key, runtime.entropy, runtime.wall, self._slack)
         self._probes = PathProbes(interface.private_key, runtime.entropy)
-        self.port = Relay(interface.public_key, self._probes, descriptors.part(), interface.handshakes, runtime.now)
+        self.port = SharedPort(
+            interface.public_key, self._probes, descriptors.part(), interface.handshakes, runtime.now
+        )
         self.handshakes = HandshakeStarter(interface, target, self._trials, self._slack)
-        self._meter = Measuring(interface, target, underlay)
+        self._meter = PathMeter(interface, target, underlay)
         self._wake_on = descriptors.part()
         self._is_idle = False
         self._poll_at: float | None = None
@@ -100,12 +102,12 @@ class TunnelMonitor:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
                 self.handshakes.send_keepalives(self._open_tunnels(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
-                self._meter.ask(message.member, now)
+                self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
             case m.PairMoved():
-                self.port.end(*self._target.wireguard_keys((message.one, message.other)).values())
+                self.port.end_sessions(*self._target.wireguard_keys((message.one, message.other)).values())
             case m.HostAsked():
-                self._meter.ask(message.member, now)
+                self._meter.ping_host(message.member, now)
             case m.HandshakesAsked():
                 self.poll_soon(now)
 
@@ -118,25 +120,25 @@ class TunnelMonitor:
     def _paths_changed(self, now: float) -> None:
         target, by_tcp = self._target, self._target.by_tcp
         self._meter.moved()
-        self._udp.by_tcp(by_tcp, now)
+        self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
         before, self._detoured = self._detoured, {key for key, hop in target.view.detours.items() if key != hop}
-        untested = (self._detoured & target.read_by_relays) - before - by_tcp.keys()
-        self._trials.doubt(self._interface.peers.keys() & target.wireguard_keys(untested).values(), now)
+        untested = (self._detoured & target.decrypted_members) - before - by_tcp.keys()
+        self._trials.suspect(self._interface.peers.keys() & target.wireguard_keys(untested).values(), now)
         new_by_tcp = target.wireguard_keys(by_tcp.keys() - self._by_tcp.keys())
         self._interface.drop(new_by_tcp.values())
-        self._trials.again({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
+        self._trials.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
 
     def changed(self, added: list[bytes], now: float) -> None:
         """A plan was applied, and has added these peers."""
         target, relayed, is_new = self._target, self._target.relayed_keys(), self._udp.is_new(now)
         self._trials.keep(self._interface.planned, relayed)
         self.port.planned(relayed)
-        self._probes.seek(target.sought(self._udp.answers_again, now), now)
+        self._probes.set_members(target.probe_targets(self._udp.answering_by_udp, now), now)
         if is_new or (not self._traffic_version and target.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
-            self._poll_by(now + NOTICED)
+            self._poll_by(now + WAKE_DELAY)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
         before, self._by_tcp = self._by_tcp, target.by_tcp
@@ -148,7 +150,7 @@ class TunnelMonitor:
     def _expect_handshakes(self, keys: Iterable[bytes], now: float) -> None:
         endpoints = {key: self._interface.planned[key].endpoint for key in keys if self._interface.can_dial(key)}
         if endpoints:
-            self._udp.tried(now)
+            self._udp.handshake_started(now)
             self._trials.begin(endpoints, now, hopeless=self._in_missing_family(endpoints))
 
     def _in_missing_family(self, endpoints: Mapping[bytes, Endpoint | None]) -> list[bytes]:
@@ -161,7 +163,7 @@ class TunnelMonitor:
 
     def poll_soon(self, now: float) -> None:
         self._set_idle(None)
-        self._poll_by(now + NOTICED)
+        self._poll_by(now + WAKE_DELAY)
 
     def _poll_by(self, at: float) -> None:
         if self._poll_at is not None:
@@ -184,10 +186,10 @@ class TunnelMonitor:
         out: list[Message] = []
         if self._poll_at is not None:
             parts = self._trials, self._udp, self._probes, self.port
-            soonest = min(self._poll_at, *(part.next_look() for part in parts))
+            soonest = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(soonest, self._unreadable_until)):
                 out = self._poll(schedule.now)
-        return out + self._meter.look(schedule)
+        return out + self._meter.act(schedule)
 
     def _poll(self, now: float) -> list[Message]:
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
@@ -195,13 +197,13 @@ class TunnelMonitor:
         if stats is None:
             self._unreadable_until = now + FAST_POLL
             return []
-        self.port.hear(now)
+        self.port.receive(now)
         for packet, endpoint in self._probes.due(now):
             self.port.send(packet, endpoint)
         addresses = self._underlay.talked(self._interface.name)
         active = target.members_at(addresses)
         self._meter.used(active | target.leading_to(addresses), now)
-        answered = self._trials.hear(stats, now, target.carriers(active), self._interface.take_keepalive_counts())
+        answered = self._trials.update(stats, now, target.tunnels_to(active), self._interface.take_keepalive_counts())
         if answered and self._trials.open:
             # A relay passes on nothing before its own tunnel works.
             self._trials.hurry(target.relayed_by(answered), now)
@@ -212,7 +214,7 @@ class TunnelMonitor:
             self._test_udp(key, packet, now)
         planned = self._interface.planned
         self._interface.send_keepalives(self._udp.reminders(view, planned, stats, now))
-        self._interface.send_keepalives(strayed(view, target.relayed, stats, planned))
+        self._interface.send_keepalives(answered_through_relay(view, target.relayed, stats, planned))
         self._poll_fast_while_connecting(now)
         out = [m.HandshakesSeen(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
         worked = target.endpoints.newly_worked(answered, stats, view, now)
@@ -233,30 +235,30 @@ class TunnelMonitor:
 
     def _read_udp_answers(self, stats: Mapping[bytes, Handshake], now: float) -> None:
         """Find out which members answer by UDP."""
-        target, was_alone = self._target, self._udp.alone
+        target, was_alone = self._target, self._udp.udp_blocked
         ages = [each.age for each in stats.values() if each.age is not None and not _is_by_tcp(each.endpoint)]
         if ages:
-            self._udp.shaken(now - min(ages))
+            self._udp.handshake_completed(now - min(ages))
         for endpoint, packet in (*self._underlay.answers(), *self.port.take_answers()):
-            key = self._udp.hear(packet, now)
+            key = self._udp.receive(packet, now)
             if key is None:
                 continue
             target.found(key, endpoint)
             if key in target.by_tcp:
-                self._probes.seek(target.sought(self._udp.answers_again, now), now)
+                self._probes.set_members(target.probe_targets(self._udp.answering_by_udp, now), now)
             else:
                 for wireguard in target.wireguard_keys([key]).values():
                     self._trials.found(wireguard, endpoint, now)
-        self._udp.look(now)
-        if self._udp.alone:
+        self._udp.update(now)
+        if self._udp.udp_blocked:
             if not was_alone and target.is_client():
                 # The tunnels with its relays are idle, so nothing else shows that they are broken, too.
-                self._trials.doubt((key for key, peer in self._interface.planned.items() if peer.keepalive), now)
-            self._trials.tell()
-        restored = target.wireguard_keys(self._udp.answers_again - self._udp_restored)
+                self._trials.suspect((key for key, peer in self._interface.planned.items() if peer.keepalive), now)
+            self._trials.mark_all_silent()
+        restored = target.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
         if restored and self.port.can_pass_on:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = target.read_by_relays
+            older = target.decrypted_members
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
@@ -268,15 +270,15 @@ class TunnelMonitor:
         target, view, last = self._target, self._target.view, self._report
         silent = target.silent(self._trials.silent)
         proven = target.proven(self._probes.answered)
-        direct = target.shaken(stats) | proven & view.dialled.keys()
+        direct = target.direct_handshakes(stats) | proven & view.dialled.keys()
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         for key in {*view.detours, *view.silent} & target.relayed.keys() - proven:
             tunnel = stats.get(view.members[key].standing.wireguard)
-            if tunnel is not None and tunnel.endpoint is not None and target.serves(key, tunnel.endpoint):
+            if tunnel is not None and tunnel.endpoint is not None and target.is_served_by_tcp(key, tunnel.endpoint):
                 target.found(key, tunnel.endpoint)
             else:
                 silent.setdefault(key, last.silent.get(key) or m.Silence(now, ()))
-        restored, alone = self._udp_restored, self._udp.alone
+        restored, alone = self._udp_restored, self._udp.udp_blocked
         same = (silent.keys(), direct, restored, alone) == (
             last.silent.keys(),
             last.shaken,

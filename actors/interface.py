@@ -139,7 +139,7 @@ class Interface:
         """Descriptors that can be read when another program has changed something."""
         return self.backend.descriptors if isinstance(self.backend, OnHost) else ()
 
-    def heard(self) -> bool:
+    def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
         return isinstance(self.backend, OnHost) and self.backend.heard()
 
@@ -161,7 +161,7 @@ class Interface:
         return self.backend.let_pass(need, manage) if isinstance(self.backend, OnHost) else []
 
     def handshakes(self) -> Mapping[bytes, Handshake] | None:
-        """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next look at the interface
+        """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next check of the interface
         then finds the reason."""
         try:
             return self.backend.handshakes() if self.backend is not None else None
@@ -172,7 +172,7 @@ class Interface:
         """The known state without the peers, of which there may be thousands. None if the interface has to be read."""
         return self._known.without_peers() if self._known is not None else None
 
-    def narrow(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> bool:
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> bool:
         """Limit the size of packets on these routes, in bytes. Returns whether that worked."""
         try:
             if self.backend is not None:

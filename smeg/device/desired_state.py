@@ -18,7 +18,7 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 from smeg.device.former_keys import with_former
 from smeg.device.hops import Hops
 from smeg.device.paths import paths
-from smeg.device.recursive_routes import places, table_for
+from smeg.device.recursive_routes import ipv6_numbers, table_for
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
@@ -53,7 +53,7 @@ class View:
     listen_port: int
     mtu: int
     keepalive: int
-    """seconds between the packets with which a client keeps its NAT mapping open."""
+    """Seconds between the packets with which a client keeps its NAT mapping open."""
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
     statics: tuple[StaticClient, ...] = ()
@@ -68,7 +68,7 @@ class View:
     derives."""
     dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
     """Members with which a tunnel was agreed on, and the endpoints where they may be."""
-    knocks: tuple[bytes, ...] = ()
+    dial_back_keys: tuple[bytes, ...] = ()
     """WireGuard keys with which other nodes shake hands once, to test whether their packets get through."""
     rekeyed: frozenset[NodeKey] = frozenset()
     """Members that can still be reached by their former keys, too."""
@@ -100,24 +100,24 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     own = view.members.get(view.own)
     if own is None:
         return None
-    table, ways = view.members.table, view.hops
+    table, hops = view.members.table, view.hops
     # The members are in key order. If two claim the same WireGuard key, the lower one gets it. Nobody gets this node's
     # own.
-    neighbours = [table[key] for key in view.members.ranks.keys if key in ways.neighbours]
+    neighbours = [table[key] for key in view.members.ranks.keys if key in hops.neighbours]
     first: dict[bytes, Member] = {own.standing.wireguard: own}
     for member in neighbours:
         first.setdefault(member.standing.wireguard, member)
     neighbours = [member for member in neighbours if first[member.standing.wireguard] is member]
     allowed: dict[NodeKey, list[IPv6Network]] = {member.key: [] for member in neighbours}
-    for member in _at_their_addresses([table[key] for key in sorted(ways.to)], own, view.members):
-        hop = ways.to[member.key]
+    for member in _at_their_addresses([table[key] for key in sorted(hops.to)], own, view.members):
+        hop = hops.to[member.key]
         if hop in allowed:
             allowed[hop].append(host_prefix(member.address))
-    tables, behind = _beyond(view, ways, allowed.keys())
+    tables, behind = _beyond(view, hops, allowed.keys())
     for key, prefixes in behind.items():
         allowed[key] += prefixes
     # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
-    endpoints = choose([table[ways.relayed.get(member.key, member.key)] for member in neighbours])
+    endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
     keepalive = view.keepalive if own.role is Role.CLIENT else 0
     peers = {
@@ -125,18 +125,18 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
             member.standing.wireguard,
             tuple(sorted(allowed[member.key])),
             endpoint,
-            0 if member.key in ways.relayed else keepalive,
+            0 if member.key in hops.relayed else keepalive,
         )
         for member, endpoint in zip(neighbours, endpoints, strict=True)
     }
     if view.rekeyed:
-        peers = with_former(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, ways.relayed, peers)
+        peers = with_former(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, hops.relayed, peers)
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
     taken = {own.standing.wireguard, *peers}
     peers |= _devices(view, taken)
-    peers |= {key: WgPeer(key) for key in view.knocks if key not in taken}
+    peers |= {key: WgPeer(key) for key in view.dial_back_keys if key not in taken}
     return DeviceState(
         own.standing.wireguard,
         view.listen_port,
@@ -180,25 +180,25 @@ def _at_their_addresses(members: list[Member], own: Member, all_of_them: Members
     return [member for member in members if holders[member.address] is member]
 
 
-def _beyond(view: View, ways: Hops, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
+def _beyond(view: View, hops: Hops, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
     """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members."""
     overlay = overlay_prefix(view.mesh)
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
     behind: dict[NodeKey, list[IPv6Network]] = {}
-    if ways.default is not None and ways.default in neighbours:
-        behind[ways.default] = [overlay]
+    if hops.default is not None and hops.default in neighbours:
+        behind[hops.default] = [overlay]
     for prefix, via in ((route.prefix, route.via) for route in view.ipv4):
-        if via in view.members and via not in view.pruned and ways.via(via) == via in neighbours:
+        if via in view.members and via not in view.pruned and hops.via(via) == via in neighbours:
             behind.setdefault(via, []).append(prefix)
     if not view.routes and not view.own_routes:
         return tables, behind
-    found = places(endpoint for key in neighbours for endpoint in view.members.table[key].record.wireguard)
+    found = ipv6_numbers(endpoint for key in neighbours for endpoint in view.members.table[key].record.wireguard)
     given: set[IPv6Network] = set()
     for routes, own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:
             prefix, via = route.prefix, route.via
             lives = via in view.members and via not in view.pruned and via != view.own
-            hop = ways.via(via) if lives else None
+            hop = hops.via(via) if lives else None
             if hop is None or hop not in neighbours:
                 continue
             if prefix.subnet_of(overlay):

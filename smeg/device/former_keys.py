@@ -66,7 +66,7 @@ def with_former(
     return found
 
 
-def beside(main: DeviceState, mesh: str, key: bytes, port: int, leads: bool) -> DeviceState:
+def second_interface(main: DeviceState, mesh: str, key: bytes, port: int, leads: bool) -> DeviceState:
     """The interface for a second public key of this node, such as its former one, beside the interface `main`. `leads`:
     whether packets from this host to members leave through it."""
     overlay = overlay_prefix(mesh)

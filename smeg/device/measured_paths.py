@@ -12,23 +12,23 @@ from dataclasses import dataclass, field
 from itertools import count
 from math import inf
 
-from smeg.device.path_size import LEAST, SMALL, PathSize
+from smeg.device.path_size import MIN_MTU, SMALL, PathSize
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Quality
 
 EVERY = 5.0
-"""seconds between two echoes."""
+"""Seconds between two echoes."""
 LATE = 5.0
-"""seconds after which an echo counts as lost."""
+"""Seconds after which an echo counts as lost."""
 LAST = 20
 """echoes from which the time and the loss are computed."""
 BROKEN = 5
 """echoes in a row without an answer after which a path counts as interrupted. When it works again, the earlier echoes
 are forgotten, so they do not count as loss."""
 USED_FOR = 30.0
-"""seconds after the last packet for which a path counts as in use."""
+"""Seconds after the last packet for which a path counts as in use."""
 KEEP = 600.0
-"""seconds after that for which the packet size of a path is remembered."""
+"""Seconds after that for which the packet size of a path is remembered."""
 MOST = 32
 """paths that are measured or remembered."""
 
@@ -40,14 +40,14 @@ class Echo:
     to: NodeKey
     number: int
     size: int
-    """bytes of the whole packet."""
+    """Bytes of the whole packet."""
 
 
 @dataclass(slots=True)
 class _Path:
     size: PathSize
     used_at: float
-    rests: bool = False
+    is_idle: bool = False
     """Whether the path is not in use at the moment."""
     echo_at: float = -inf
     waiting: dict[int, tuple[int, float]] = field(default_factory=dict)
@@ -55,12 +55,12 @@ class _Path:
     times: deque[float | None] = field(default_factory=lambda: deque(maxlen=LAST))
     """The round-trip times of the last small echoes in seconds. None for one that was lost."""
 
-    def next_look(self) -> float:
-        return self.used_at + USED_FOR + KEEP if self.rests else min(self.echo_at, self.size.next_look())
+    def deadline(self) -> float:
+        return self.used_at + USED_FOR + KEEP if self.is_idle else min(self.echo_at, self.size.next_deadline())
 
-    def begin(self) -> None:
+    def restart(self) -> None:
         """Measure again: the path may be another one now."""
-        self.size.begin()
+        self.size.restart()
         self.waiting.clear()
         self.times.clear()
 
@@ -93,9 +93,9 @@ class MeasuredPaths:
                     break
                 self._paths[key] = _Path(PathSize(mtu), now)
                 continue
-            if path.rests:
-                path.begin()
-            path.rests, path.used_at = False, now
+            if path.is_idle:
+                path.restart()
+            path.is_idle, path.used_at = False, now
 
     def _has_room(self) -> bool:
         """Whether one more path can be measured. If necessary, forgets the path that has not been used for the longest
@@ -103,23 +103,23 @@ class MeasuredPaths:
         if len(self._paths) < MOST:
             return True
         oldest = min(self._paths, key=lambda key: self._paths[key].used_at)
-        if not self._paths[oldest].rests:
+        if not self._paths[oldest].is_idle:
             return False
         del self._paths[oldest]
         return True
 
-    def begin(self) -> None:
+    def restart(self) -> None:
         """Measure all paths again: they may be other ones now."""
         for path in self._paths.values():
-            path.begin()
+            path.restart()
 
     def due(self, now: float) -> list[Echo]:
         """The echoes to send now."""
         out: list[Echo] = []
         for key, path in list(self._paths.items()):
             path.expire(now)
-            path.rests = now - path.used_at >= USED_FOR
-            if path.rests:
+            path.is_idle = now - path.used_at >= USED_FOR
+            if path.is_idle:
                 if now - path.used_at >= USED_FOR + KEEP:
                     del self._paths[key]
                 continue
@@ -147,22 +147,22 @@ class MeasuredPaths:
             path.size.round_trip = seconds
         path.size.answered(size)
 
-    def next_look(self) -> float:
-        return min((path.next_look() for path in self._paths.values()), default=inf)
+    def next_deadline(self) -> float:
+        return min((path.deadline() for path in self._paths.values()), default=inf)
 
     def sizes(self) -> dict[NodeKey, int]:
         """The largest packet in bytes, for members where that is less than the interface takes."""
-        return {key: max(path.size.size, LEAST) for key, path in self._paths.items() if path.size.size < self._mtu}
+        return {key: max(path.size.size, MIN_MTU) for key, path in self._paths.items() if path.size.size < self._mtu}
 
-    def narrow(self) -> frozenset[NodeKey]:
+    def small_packets_only(self) -> frozenset[NodeKey]:
         """The members in use to which only small packets get through."""
-        return frozenset(key for key, path in self._paths.items() if path.size.size < LEAST and not path.rests)
+        return frozenset(key for key, path in self._paths.items() if path.size.size < MIN_MTU and not path.is_idle)
 
     def quality(self) -> Mapping[NodeKey, Quality]:
         """The quality of the paths in use. Members that answer no echo are missing."""
         found = {}
         for key, path in self._paths.items():
             came = sorted(time for time in path.times if time is not None)
-            if came and not path.rests:
+            if came and not path.is_idle:
                 found[key] = Quality(came[len(came) // 2], 1 - len(came) / len(path.times), path.size.size)
         return found

@@ -1,4 +1,4 @@
-"""Decides at which endpoint WireGuard looks for each member, and which one is next when the member does not answer.
+"""Decides which endpoint WireGuard uses for each member, and which one is next when the member does not answer.
 
 A member may be at the endpoints in its record, and at others that were found for it. First comes the one where
 WireGuard worked last, then one at a host that gossip has reached. Where both ends have agreed on a direct tunnel, only
@@ -6,7 +6,7 @@ the endpoints count that the agreement names. If the packets of a tunnel take th
 for it.
 
 A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
-caller has to call `look_again`. An endpoint inside the mesh itself is never chosen.
+caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from smeg.errors import Problem
 from smeg.model.device import DeviceState, Handshake
 from smeg.model.members import Members
 
-MOST = 256
+MAX_REMEMBERED = 256
 """endpoints where WireGuard has worked that are remembered."""
-NAMED = 3
+MAX_NAMED = 3
 """members that a problem names."""
 
 
@@ -69,19 +69,19 @@ class MemberEndpoints:
         """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self._overlay = overlay_prefix(mesh)
         self._resolver = resolver
-        self._worked = tuple(worked)[:MOST]
+        self._worked = tuple(worked)[:MAX_REMEMBERED]
         """The endpoints where WireGuard has answered although others would have been tried first. The latest is the
         first. They are remembered without their members, because from one host an endpoint leads to one node."""
         self.gossip_hosts: frozenset[str] = frozenset()
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
-        self._left: dict[bytes, Endpoint] = {}
+        self._inherited: dict[bytes, Endpoint] = {}
         """The endpoints at which an interface that was taken over reached its peers, by WireGuard key."""
         self._found: Mapping[bytes, Endpoint] = {}
         """The endpoints at which short codes of members were answered, by CURVE key."""
         self._dialled: dict[NodeKey, Endpoint] = {}
         """The endpoint that is tried for each member with a tunnel by agreement."""
-        self._also_at: Mapping[NodeKey, tuple[Endpoint, ...]] = {}
+        self._extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = {}
         """The endpoints at which peers may be, beside those that they publish."""
         self.by_tcp: Mapping[NodeKey, Endpoint] = {}
         """Members whose packets take the gossip connection, each with the local endpoint to which WireGuard sends
@@ -92,12 +92,12 @@ class MemberEndpoints:
     def take_over(self, left: Mapping[bytes, Endpoint]) -> None:
         """These peers answered at these endpoints before this daemon started. Keep the endpoints as long as they
         work."""
-        self._left = dict(left)
+        self._inherited = dict(left)
 
     def agreed(self, dialled: Container[NodeKey], also_at: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
         """There are tunnels by agreement with the members `dialled`. Peers may also be at the endpoints `also_at`."""
         self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
-        self._also_at = also_at
+        self._extra_endpoints = also_at
 
     def found_at(self, found: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Look for members where their short codes were answered: an endpoint by CURVE key. Returns whether any of
@@ -114,26 +114,28 @@ class MemberEndpoints:
         self._choices[member.key] = _Choice(member.places, endpoint, tried=True)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
-        """Look for this member here from now on."""
+        """Use this endpoint for the member from now on."""
         if member.key in view.dialled:
             self._dialled[member.key] = endpoint
         else:
             self.answers_at(member, endpoint)
 
     def newly_worked(
-        self, answered: Collection[bytes], seen: Mapping[bytes, Handshake], view: View, now: float
+        self, answered: Collection[bytes], stats: Mapping[bytes, Handshake], view: View, now: float
     ) -> tuple[Endpoint, ...]:
         """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
         members = _by_wireguard(view) if answered else {}
         before = self._worked
         for key in answered:
-            endpoint = seen[key].endpoint
-            places = self._resolver.candidates(self._places(members[key]), now) if key in members else ()
-            if endpoint in places and self._in_order(places)[0] != endpoint:
-                self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MOST]
+            endpoint = stats[key].endpoint
+            endpoints = (
+                self._resolver.candidates(self._published_and_found(members[key]), now) if key in members else ()
+            )
+            if endpoint in endpoints and self._in_order(endpoints)[0] != endpoint:
+                self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
         return self._worked if self._worked != before else ()
 
-    # Where to look.
+    # Choosing endpoints.
 
     def of(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
         """The endpoint for each of these members."""
@@ -150,13 +152,13 @@ class MemberEndpoints:
         return self.by_tcp.get(key) or self._dialled.get(key) or choice.endpoint
 
     def _choose(self, member: Member, now: float) -> _Choice:
-        places = outside(self._places(member), self._overlay)
-        left = self._left.pop(member.standing.wireguard, None)
-        if left is not None and places:
+        endpoints = outside(self._published_and_found(member), self._overlay)
+        left = self._inherited.pop(member.standing.wireguard, None)
+        if left is not None and endpoints:
             return _Choice(member.places, left, tried=True)
-        return _Choice(member.places, next(iter(self._candidates(places, now)), None))
+        return _Choice(member.places, next(iter(self._candidates(endpoints, now)), None))
 
-    def look_again(self, peers: Container[bytes], view: View, now: float) -> bool:
+    def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has another endpoint now."""
         before, self._choices = self._choices, {}
@@ -170,7 +172,7 @@ class MemberEndpoints:
 
     def known(self, member: Member, view: View) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
-        known = (*self._places(member), *self._also_at.get(member.key, ()))
+        known = (*self._published_and_found(member), *self._extra_endpoints.get(member.key, ()))
         return outside(view.dialled.get(member.key, known), self._overlay)
 
     def keep_open(self, state: DeviceState, view: View) -> DeviceState:
@@ -187,7 +189,7 @@ class MemberEndpoints:
         """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers that have
         to be removed and added again for that."""
         members = _by_wireguard(view)
-        anew = []
+        restarted = []
         for key, trial in trials.items():
             member = members.get(key)
             if member is None:
@@ -195,25 +197,25 @@ class MemberEndpoints:
             elif member.key in relayed:
                 # Only another handshake can help. If the relay itself is silent, another endpoint is tried for it.
                 trial.retry(now)
-                anew.append(key)
+                restarted.append(key)
             elif self._try_next(member, trial, view, now):
-                anew.append(key)
-        return anew
+                restarted.append(key)
+        return restarted
 
     def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
-        """Choose the next endpoint for a member without a relay. Returns False if all have been tried lately."""
-        places, by_tcp, latest = self.known(member, view), self.by_tcp.get(member.key), self._of(member, view, now)
-        found = self._candidates(places, now) if by_tcp is None else [by_tcp]
+        """Choose the next endpoint for a member without a relay. Returns False if all have been tried recently."""
+        endpoints, by_tcp, latest = self.known(member, view), self.by_tcp.get(member.key), self._of(member, view, now)
+        found = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
         endpoint = trial.choose(sorted(found, key=lambda each: each != latest), now)
         if endpoint is None:
-            self._resolver.ask_again(places, now)
+            self._resolver.ask_again(endpoints, now)
             return False
         if member.key in view.dialled or by_tcp is None:
             self.use(member, endpoint, view)
         return True
 
-    def _places(self, member: Member) -> tuple[Endpoint, ...]:
+    def _published_and_found(self, member: Member) -> tuple[Endpoint, ...]:
         """The endpoints at which the member's WireGuard may be: those in its record, and where its short code was
         answered."""
         return tunnel_places(self._found.get(member.standing.curve), member.places) if self._found else member.places
@@ -226,7 +228,7 @@ class MemberEndpoints:
         if len(endpoints) < 2:
             return list(endpoints)
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._worked)}
-        return sorted(endpoints, key=lambda each: (ranks.get(each, MOST), each.host not in gossip_hosts))
+        return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
 
     def problems(self, view: View) -> list[Problem]:
         """Reports members that publish an endpoint inside the mesh."""
@@ -234,7 +236,7 @@ class MemberEndpoints:
         names = sorted(each.record.name for each in members if outside(each.places, self._overlay) is not each.places)
         if not names:
             return []
-        who = ", ".join(names[:NAMED]) + (f" and {len(names) - NAMED} more" if len(names) > NAMED else "")
+        who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
         message = f"{who}: the published endpoint is inside the mesh itself, so this node ignores it"
         return [
             Problem("endpoint-inside-mesh", message, "set publicEndpoint on that node to an address outside the mesh")

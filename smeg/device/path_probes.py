@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from hashlib import blake2s
 from math import inf
 
-from smeg.device.path_size import LEAST
+from smeg.device.path_size import MIN_MTU
 from smeg.device.relaying import LEAST_DATA_BYTES
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, possession, x25519_public
@@ -25,29 +25,29 @@ from smeg.errors import RemoteError
 MAGIC = b"\xcasmg"
 """The first octets of each packet. WireGuard drops packets that begin with them."""
 _ASK, _ANSWER = b"?", b"!"
-_DRAWN, _SIGNATURE = 8, 16
+_NONCE_BYTES, _SIGNATURE_BYTES = 8, 16
 """random octets, and octets of the signature."""
-_PADDING = bytes(LEAST + LEAST_DATA_BYTES - len(MAGIC) - len(_ASK) - _DRAWN - _SIGNATURE)
+_PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - len(_ASK) - _NONCE_BYTES - _SIGNATURE_BYTES)
 EVERY, SLOWER, LONGEST = 0.25, 8, 60.0
-"""seconds between two attempts at first. Later they are a part of the time since the first attempt, and the longest
+"""Seconds between two attempts at first. Later they are a part of the time since the first attempt, and the longest
 pause."""
 
-MOST_SEEN, MOST_OPEN = 4, 8
+MAX_OBSERVED, MAX_NONCES = 4, 8
 """endpoints of one member that are learned from its own attempts, and the latest attempts whose answers count."""
 
 
 @dataclass(slots=True)
-class _Target:
-    places: tuple[Endpoint, ...]
-    to: bytes
+class _ProbedMember:
+    endpoints: tuple[Endpoint, ...]
+    send_key: bytes
     """The key for packets to the member."""
-    by: bytes
+    receive_key: bytes
     """The key for packets from the member."""
     since: float
     at: float
-    seen: tuple[Endpoint, ...] = ()
+    observed: tuple[Endpoint, ...] = ()
     """Endpoints from which the member's own attempts came. Some NATs use another port for each destination."""
-    drawn: tuple[bytes, ...] = ()
+    nonces: tuple[bytes, ...] = ()
     """The random octets of the latest attempts."""
 
 
@@ -58,52 +58,52 @@ class PathProbes:
         self._own = own
         self._public = x25519_public(own)
         self._entropy = entropy
-        self._targets: dict[bytes, _Target] = {}
+        self._members: dict[bytes, _ProbedMember] = {}
         self.answered: dict[bytes, Endpoint] = {}
         """The members that have answered, and the endpoint of each."""
 
-    def seek(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
+    def set_members(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
         """Try these endpoints, and forget all other members."""
-        before, self._targets = self._targets, {}
-        for member, places in members.items():
+        before, self._members = self._members, {}
+        for member, endpoints in members.items():
             known = before.get(member)
-            if known is None or known.places != places:
+            if known is None or known.endpoints != endpoints:
                 try:
-                    to, by = (known.to, known.by) if known is not None else self._shared(member)
+                    to, by = (known.send_key, known.receive_key) if known is not None else self._shared(member)
                 except RemoteError:
                     # WireGuard makes no tunnel with such a key, either.
                     continue
-                known = _Target(places, to, by, now, now)
-            self._targets[member] = known
-        self.answered = {member: place for member, place in self.answered.items() if member in self._targets}
+                known = _ProbedMember(endpoints, to, by, now, now)
+            self._members[member] = known
+        self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
     def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
         found = []
-        for member, target in self._targets.items():
+        for member, target in self._members.items():
             if member in self.answered or now < target.at:
                 continue
             target.at = now + min(max(EVERY, (now - target.since) / SLOWER), LONGEST)
-            target.drawn = (*target.drawn, self._entropy(_DRAWN))[-MOST_OPEN:]
-            packet = self._sign(_ASK + target.drawn[-1] + _PADDING, target.to)
-            found += [(packet, place) for place in dict.fromkeys((*target.places, *target.seen))]
+            target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
+            packet = self._sign(_ASK + target.nonces[-1] + _PADDING, target.send_key)
+            found += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
         return found
 
-    def hear(self, packet: bytes, source: Endpoint) -> bytes | None:
+    def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
         """Take in a packet. Returns the answer to it, if it needs one."""
-        said = packet[len(MAGIC) : -_SIGNATURE]
-        for member, target in self._targets.items():
-            if packet == self._sign(said, target.by):
-                if said[:1] == _ASK:
-                    if source not in target.seen:
-                        target.seen, target.at = (*target.seen, source)[-MOST_SEEN:], target.since
-                    return self._sign(_ANSWER + said[1:], target.to)
-                if said[1 : 1 + _DRAWN] in target.drawn:
+        content = packet[len(MAGIC) : -_SIGNATURE_BYTES]
+        for member, target in self._members.items():
+            if packet == self._sign(content, target.receive_key):
+                if content[:1] == _ASK:
+                    if source not in target.observed:
+                        target.observed, target.at = (*target.observed, source)[-MAX_OBSERVED:], target.since
+                    return self._sign(_ANSWER + content[1:], target.send_key)
+                if content[1 : 1 + _NONCE_BYTES] in target.nonces:
                     self.answered.setdefault(member, source)
         return None
 
-    def next_look(self) -> float:
-        waiting = (target.at for member, target in self._targets.items() if member not in self.answered)
+    def next_poll(self) -> float:
+        waiting = (target.at for member, target in self._members.items() if member not in self.answered)
         return min(waiting, default=inf)
 
     def _shared(self, member: bytes) -> tuple[bytes, bytes]:
@@ -113,5 +113,5 @@ class PathProbes:
         return to, by
 
     @staticmethod
-    def _sign(said: bytes, key: bytes) -> bytes:
-        return MAGIC + said + blake2s(said, key=key, digest_size=_SIGNATURE).digest()
+    def _sign(content: bytes, key: bytes) -> bytes:
+        return MAGIC + content + blake2s(content, key=key, digest_size=_SIGNATURE_BYTES).digest()

@@ -11,18 +11,18 @@ from __future__ import annotations
 
 from math import inf
 
-LEAST = 1280
-"""bytes that every link for IPv6 takes, so no interface can have a smaller MTU."""
+MIN_MTU = 1280
+"""Bytes that every link for IPv6 takes, so no interface can have a smaller MTU."""
 SMALL = 64
-"""bytes of a packet that gets through on every path that works."""
+"""Bytes of a packet that gets through on every path that works."""
 STEP = 20
-"""bytes between two sizes that are tried."""
+"""Bytes between two sizes that are tried."""
 ANSWER = 1.0
-"""seconds to wait for an answer. On a slow line it is twice the round-trip time."""
+"""Seconds to wait for an answer. On a slow line it is twice the round-trip time."""
 CHECK = 15.0
-"""seconds between two checks whether packets of the found size still get through."""
+"""Seconds between two checks whether packets of the found size still get through."""
 RAISE = 600.0
-"""seconds until larger packets are tried again (PMTU_RAISE_TIMER)."""
+"""Seconds until larger packets are tried again (PMTU_RAISE_TIMER)."""
 
 
 class PathSize:
@@ -33,43 +33,43 @@ class PathSize:
         """The largest packet that gets through, in bytes. `SMALL` if the path is too narrow for a tunnel."""
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
-        self._most = most
+        self._mtu = most
         self._at = -inf
         """When to send the next packets or, after sending, when to evaluate the answers."""
-        self._waits = False
+        self._awaits_answers = False
         self._answered: set[int] = set()
         self._missed = 0
         """How many times in a row packets of the current size were not answered."""
         self._raises_at = inf
 
-    def next_look(self) -> float:
+    def next_deadline(self) -> float:
         return self._at
 
-    def begin(self) -> None:
+    def restart(self) -> None:
         """Measure again, because the path is used again or has changed."""
-        self._at, self._waits, self._missed = -inf, False, int(self.size < self._most)
-        self.size = max(self.size, LEAST)
+        self._at, self._awaits_answers, self._missed = -inf, False, int(self.size < self._mtu)
+        self.size = max(self.size, MIN_MTU)
 
     def due(self, now: float) -> list[int]:
         """The sizes of the packets to send now."""
         if now < self._at:
             return []
-        if self._waits:
-            self._judge(now)
+        if self._awaits_answers:
+            self._evaluate(now)
         if now < self._at:
             return []
-        self._waits, self._at = True, now + max(ANSWER, 2 * self.round_trip)
+        self._awaits_answers, self._at = True, now + max(ANSWER, 2 * self.round_trip)
         self._answered.clear()
         search = self._missed or now >= self._raises_at
-        return [SMALL, *range(LEAST, self._most, STEP), self._most] if search else [self.size]
+        return [SMALL, *range(MIN_MTU, self._mtu, STEP), self._mtu] if search else [self.size]
 
     def answered(self, size: int) -> None:
         self._answered.add(size)
 
-    def _judge(self, now: float) -> None:
+    def _evaluate(self, now: float) -> None:
         """Evaluate the answers."""
-        self._waits, best = False, max(self._answered, default=0)
-        if best < self.size and self._missed < (1 if best >= LEAST else 2):
+        self._awaits_answers, best = False, max(self._answered, default=0)
+        if best < self.size and self._missed < (1 if best >= MIN_MTU else 2):
             # A few packets may be lost by chance. Next time all sizes are tried.
             self._missed += 1
             return
@@ -78,5 +78,5 @@ class PathSize:
             # Not even a small packet was answered, so the size is not the reason.
             return
         if best != self.size or now >= self._raises_at:
-            self._raises_at = now + RAISE if best < self._most else inf
+            self._raises_at = now + RAISE if best < self._mtu else inf
         self.size = best

@@ -39,25 +39,25 @@ def paths(
     relays = Relays(members, dead, down)
     extra = {key for key in dialled if key in members}
     if own.role is Role.CLIENT:
-        mine = relays.of(own)
-        reached = direct | (mine.all() - silent | {mine.relay} if mine is not None else frozenset())
-        relayed = {key: mine.relay for key in to if key not in reached} if mine is not None else {}
-        to = to if mine is not None else {key: key for key in direct}
+        own_relays = relays.of(own)
+        reached = direct | (own_relays.all() - silent | {own_relays.relay} if own_relays is not None else frozenset())
+        relayed = {key: own_relays.relay for key in to if key not in reached} if own_relays is not None else {}
+        to = to if own_relays is not None else {key: key for key in direct}
     else:
         others = {key: hop for key, hop in agreed.items() if key != hop and key in to and hop in to}
         to |= {key: hop for key, hop in others.items() if hop in members.reading}
         relayed = {key: hop for key, hop in others.items() if hop not in members.reading}
         for key in members.rings.clients:
-            theirs = relays.of(members[key])
+            their_relays = relays.of(members[key])
             # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
             # client takes the same path. The client does not notice that, because it sends nothing to a spare relay.
-            lost = theirs is not None and theirs.warm == own.key and theirs.relay in relayed
-            if theirs is not None and own.key in theirs.all() and not lost:
+            lost = their_relays is not None and their_relays.warm == own.key and their_relays.relay in relayed
+            if their_relays is not None and own.key in their_relays.all() and not lost:
                 # Clients that are thought dead are included, because WireGuard learns their new address only from their
                 # packets.
                 extra.add(key)
-            elif theirs is not None and key in to and key not in direct:
-                relayed[key] = relayed.get(theirs.relay, theirs.relay)
+            elif their_relays is not None and key in to and key not in direct:
+                relayed[key] = relayed.get(their_relays.relay, their_relays.relay)
     found = Hops(frozenset({*to, *extra}), to, None, relayed)
     read = relays.all_read()
     return with_older_members(found, read, own, members, dead, agreed, extra) if read else found

@@ -24,13 +24,13 @@ REMEMBERED = 1 << 14
 """IPv6 addresses whose number is cached. That is enough for most endpoints of a mesh whose underlay has IPv6."""
 
 
-def table_for(route: Route, places: Sequence[int]) -> Table:
-    """The table for a route. `places` is what the function `places` returns for all endpoints to which packets may be
-    sent."""
-    return Table.MAIN if route.overlay and not _holds(route.prefix, places) else Table.UNMARKED
+def table_for(route: Route, endpoints: Sequence[int]) -> Table:
+    """The table for a route. `ipv6_numbers` is what the function `ipv6_numbers` returns for all endpoints to which
+    packets may be sent."""
+    return Table.MAIN if route.overlay and not _holds(route.prefix, endpoints) else Table.UNMARKED
 
 
-def places(endpoints: Iterable[Endpoint]) -> list[int]:
+def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
     """The IPv6 addresses among these endpoints, as numbers, sorted."""
     return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
 

@@ -27,15 +27,15 @@ INITIATION_BYTES, RESPONSE_BYTES, COOKIE_BYTES, LEAST_DATA_BYTES = 148, 92, 64, 
 _SIGNED = 116
 """octets of an initiation that `mac1` covers. It follows them."""
 _LABEL_MAC1 = b"mac1----"
-ANSWERS_WITHIN = 5.0
-"""seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
-CROSSES = 1.0
-"""seconds for which a member that is being called may not call back, because two handshakes that cross undo each
+RESPONSE_TIMEOUT = 5.0
+"""Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
+CROSSING_WINDOW = 1.0
+"""Seconds for which an initiation blocks one in the opposite direction, because two handshakes that cross undo each
 other."""
-LINGERS = 10.0
-"""seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
-LIVES = 185.0
-"""seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard), and a little more."""
+FORMER_RELAY_GRACE = 10.0
+"""Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
+RELAYED_SESSION_LIFETIME = 185.0
+"""Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard), and a little more."""
 RATE, AT_ONCE, SENDERS = 20.0, 200.0, 4096
 """handshakes that one neighbour may begin per second, those that it may begin at once, and the number of neighbours
 that are remembered."""
@@ -52,12 +52,12 @@ class Flow:
 
 
 @dataclass(frozen=True, slots=True)
-class _Call:
+class _Initiation:
     """A handshake that a neighbour has begun."""
 
-    caller: bytes
+    initiator: bytes
     member: bytes
-    """The member that is called. It may be further away than the neighbour that gets the packet."""
+    """The responder. It may be further away than the neighbour that gets the packet."""
     at: float
 
 
@@ -68,11 +68,11 @@ class _Session:
     to: bytes
     """The neighbour that gets them."""
     ends: frozenset[bytes]
-    """The member that was called, and the neighbour that called it."""
+    """The responder, and the neighbour from which the initiation came."""
     until: float
 
 
-class Relaying:
+class RelayTable:
     """The sessions that one interface relays. Members are named by their WireGuard keys. Times are monotonic
     seconds."""
 
@@ -81,40 +81,40 @@ class Relaying:
         self._own = mac_key(own)
         self._macs: dict[bytes, bytes] = {}
         """The key of `mac1` in packets to each member."""
-        self._near: dict[bytes, Endpoint] = {}
-        self._places: dict[bytes, Endpoint] = {}
+        self._direct: dict[bytes, Endpoint] = {}
+        self._endpoints: dict[bytes, Endpoint] = {}
         """The endpoint of each neighbour."""
         self._former: dict[bytes, tuple[Endpoint, float]] = {}
-        """Members that were neighbours lately: their endpoints, and until when they count."""
+        """Members that were neighbours recently: their endpoints, and until when they count."""
         self._neighbours: dict[Endpoint, bytes] = {}
-        self._through: dict[bytes, bytes] = {}
+        self._next_hops: dict[bytes, bytes] = {}
         """Member → the neighbour that gets the packets to it."""
-        self._calls: dict[tuple[bytes, bytes], _Call] = {}
+        self._initiations: dict[tuple[bytes, bytes], _Initiation] = {}
         """The handshakes that were not answered yet, by the neighbour that was asked and the session number."""
         self._sessions: dict[tuple[bytes, bytes], _Session] = {}
         """By the neighbour that sends, and the session number."""
         self._allowances = Allowances(RATE, AT_ONCE, None, SENDERS)
 
-    def learn(self, tunnels: Mapping[bytes, Handshake], relayed: Collection[bytes], now: float) -> None:
+    def set_endpoints(self, tunnels: Mapping[bytes, Handshake], relayed: Collection[bytes], now: float) -> None:
         """Take in the endpoints of all peers of the interface. Those of `relayed` peers belong to other relays. If one
         of them was a neighbour until now, it may still send its packets here for a moment."""
-        gone = {key: place for key, place in self._near.items() if key in relayed and key in tunnels}
+        gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
         self._former = {key: former for key, former in self._former.items() if key in relayed and now < former[1]}
-        self._former |= {key: (place, now + LINGERS) for key, place in gone.items()}
-        self._near = {
+        self._former |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
+        self._direct = {
             key: tunnel.endpoint
             for key, tunnel in tunnels.items()
             if tunnel.endpoint is not None and key not in relayed
         }
-        self._places = {key: place for key, (place, _) in self._former.items()} | self._near
-        self._neighbours = {endpoint: key for key, endpoint in self._places.items()}
-        self._through = {key: key for key in self._near}
+        self._endpoints = {key: address for key, (address, _) in self._former.items()} | self._direct
+        self._neighbours = {endpoint: key for key, endpoint in self._endpoints.items()}
+        self._next_hops = {key: key for key in self._direct}
         for key in relayed:
             endpoint = tunnels[key].endpoint if key in tunnels else None
             neighbour = self._neighbours.get(endpoint) if endpoint is not None else None
             if neighbour is not None:
-                self._through[key] = neighbour
-        self._macs = {key: self._macs.get(key) or mac_key(key) for key in self._through}
+                self._next_hops[key] = neighbour
+        self._macs = {key: self._macs.get(key) or mac_key(key) for key in self._next_hops}
 
     def knows(self, source: Endpoint) -> bool:
         """Whether a neighbour has this endpoint."""
@@ -130,19 +130,28 @@ class Relaying:
             session = self._sessions.get((sender, packet[4:8]))
             return self._at(session.to) if session is not None else []
         if kind == INITIATION and len(packet) == INITIATION_BYTES:
-            return self._call(packet, sender, now)
+            return self._pass_initiation(packet, sender, now)
         if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
-            return self._answer(packet, sender, now)
+            return self._pass_response(packet, sender, now)
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A busy host answers with it to either packet of a handshake.
-            call, session = self._calls.get((sender, packet[4:8])), self._sessions.get((sender, packet[4:8]))
-            return self._at(call.caller) if call is not None else self._at(session.to) if session is not None else []
+            initiation, session = (
+                self._initiations.get((sender, packet[4:8])),
+                self._sessions.get((sender, packet[4:8])),
+            )
+            return (
+                self._at(initiation.initiator)
+                if initiation is not None
+                else self._at(session.to)
+                if session is not None
+                else []
+            )
         return []
 
     def _at(self, neighbour: bytes) -> list[Endpoint]:
-        return [self._places[neighbour]] if neighbour in self._places else []
+        return [self._endpoints[neighbour]] if neighbour in self._endpoints else []
 
-    def _call(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
+    def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
         signed, mac = packet[:_SIGNED], packet[_SIGNED : _SIGNED + 16]
         if checksum(signed, self._own) == mac or not self._allowances.take(sender, now):
             return []
@@ -150,64 +159,74 @@ class Relaying:
         if member is None:
             return []
         self._forget_old(now)
-        neighbour = self._through[member]
+        neighbour = self._next_hops[member]
         asked = neighbour, packet[4:8]
         # A packet that comes again goes in a circle of relays that disagree about the way. A copied number would end
-        # the session or the call that has it.
-        if neighbour == sender or asked in self._calls or asked in self._sessions or self._crosses(member, sender, now):
+        # the session or the initiation that has it.
+        if (
+            neighbour == sender
+            or asked in self._initiations
+            or asked in self._sessions
+            or self._crosses(member, sender, now)
+        ):
             return []
-        self._calls[asked] = _Call(sender, member, now)
+        self._initiations[asked] = _Initiation(sender, member, now)
         return self._at(neighbour)
 
     def _crosses(self, member: bytes, sender: bytes, now: float) -> bool:
-        """Whether `member` is calling the sender itself."""
+        """Whether `member` has just sent an initiation to the sender itself."""
         return any(
-            call.member == sender and call.caller == self._through[member] and now < call.at + CROSSES
-            for call in self._calls.values()
+            initiation.member == sender
+            and initiation.initiator == self._next_hops[member]
+            and now < initiation.at + CROSSING_WINDOW
+            for initiation in self._initiations.values()
         )
 
-    def _answer(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
+    def _pass_response(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
         number, asked = packet[4:8], (sender, packet[8:12])
-        call = self._calls.get(asked)
-        if call is None or (call.caller, number) in self._sessions:
+        initiation = self._initiations.get(asked)
+        if initiation is None or (initiation.initiator, number) in self._sessions:
             return []
-        del self._calls[asked]
-        ends = frozenset({call.member, call.caller})
-        self._sessions[asked] = _Session(call.caller, ends, now + LIVES)
-        self._sessions[call.caller, number] = _Session(sender, ends, now + LIVES)
-        return self._at(call.caller)
+        del self._initiations[asked]
+        ends = frozenset({initiation.member, initiation.initiator})
+        self._sessions[asked] = _Session(initiation.initiator, ends, now + RELAYED_SESSION_LIFETIME)
+        self._sessions[initiation.initiator, number] = _Session(sender, ends, now + RELAYED_SESSION_LIFETIME)
+        return self._at(initiation.initiator)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
         """Go on with the sessions that an earlier daemon has left to the kernel."""
         for flow in flows:
-            sender, to = (self._neighbours.get(place) for place in (flow.source, flow.to))
+            sender, to = (self._neighbours.get(endpoint) for endpoint in (flow.source, flow.to))
             if sender is not None and to is not None:
                 number = flow.session.to_bytes(4, "little")
-                self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + LIVES)
+                self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
 
     def _forget_old(self, now: float) -> None:
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
-        self._calls = {key: call for key, call in self._calls.items() if now < call.at + ANSWERS_WITHIN}
+        self._initiations = {
+            key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
+        }
 
     def end(self, one: bytes, other: bytes) -> None:
         """The packets between two members take another path from now on. What still comes is dropped, because
         WireGuard would answer to where the last packet came from.
 
-        If one of them has called through another relay, only that relay knows which session is theirs, and drops it.
+        If one of them has sent its initiation through another relay, only that relay knows which session is theirs, and
+        drops it.
         """
         ends = frozenset({one, other})
         self._sessions = {key: session for key, session in self._sessions.items() if session.ends != ends}
 
-    def numbers(self) -> frozenset[int]:
+    def session_numbers(self) -> frozenset[int]:
         """The numbers of all sessions."""
         return frozenset(int.from_bytes(number, "little") for _, number in self._sessions)
 
     def flows(self) -> list[Flow]:
         """The sessions between neighbours whose endpoints are known."""
         return [
-            Flow(self._places[sender], int.from_bytes(number, "little"), self._places[session.to])
+            Flow(self._endpoints[sender], int.from_bytes(number, "little"), self._endpoints[session.to])
             for (sender, number), session in self._sessions.items()
-            if sender in self._places and session.to in self._places
+            if sender in self._endpoints and session.to in self._endpoints
         ]
 
 

@@ -19,9 +19,9 @@ from smeg.moved import departed
 from smeg.wire import END_TO_END_SINCE
 
 RETURN_AFTER = 60.0
-"""seconds for which a better peer has to be alive before a client leaves a relay that works."""
+"""Seconds for which a better peer has to be alive before a client leaves a relay that works."""
 TRY_EACH, TRY_AGAIN = 5.0, 600.0
-"""seconds that a relay has to answer before another is tried, and seconds before all are tried again."""
+"""Seconds that a relay has to answer before another is tried, and seconds before all are tried again."""
 MOST_TRIED = 8
 """relays that are tried in a row."""
 
@@ -29,7 +29,7 @@ __getattr__ = departed(__name__)
 
 
 @dataclass(frozen=True, slots=True)
-class Tunnels:
+class ClientRelays:
     """The live peers with which a client has WireGuard tunnels."""
 
     relay: NodeKey
@@ -52,7 +52,7 @@ def tunnels(
     dead: AbstractSet[NodeKey],
     unable: AbstractSet[NodeKey] | None = None,
     avoided: AbstractSet[NodeKey] | None = None,
-) -> Tunnels | None:
+) -> ClientRelays | None:
     """The tunnels of a client. None while no peer is alive.
 
     `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients that name them.
@@ -66,7 +66,7 @@ def tunnels(
     named = [key for key in via if key not in dead and rings.is_peer(key)]
     relay = named[0] if named and named[0] == via[0] and named[0] not in unable else favourites[0]
     warm = next((key for key in favourites if key != relay), None)
-    return Tunnels(relay, warm, frozenset(named) - {relay})
+    return ClientRelays(relay, warm, frozenset(named) - {relay})
 
 
 class Relays:
@@ -85,11 +85,11 @@ class Relays:
     def _leaves_peers(self, without: AbstractSet[NodeKey]) -> bool:
         return any(key not in without for key in self._members.rings.peers)
 
-    def of(self, client: Member) -> Tunnels | None:
+    def of(self, client: Member) -> ClientRelays | None:
         """The tunnels of a client. None while no peer is alive."""
         return tunnels(client, self._members, self._dead, self._unable, self.avoided)
 
-    def read(self, key: NodeKey) -> bool:
+    def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay can
         do nothing else."""
         reading, member = self._members.reading, self._members.get(key)
@@ -97,12 +97,12 @@ class Relays:
             return False
         if member.record.protocol < END_TO_END_SINCE:
             return True
-        mine = self.of(member) if member.role is Role.CLIENT else None
-        return mine is not None and mine.relay in reading
+        own_relays = self.of(member) if member.role is Role.CLIENT else None
+        return own_relays is not None and own_relays.relay in reading
 
     def all_read(self) -> frozenset[NodeKey]:
         """All members whose packets relays decrypt."""
-        return frozenset(filter(self.read, self._members)) if self._members.reading else frozenset()
+        return frozenset(filter(self.is_decrypted, self._members)) if self._members.reading else frozenset()
 
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:
@@ -110,7 +110,7 @@ def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozens
     return frozenset(key for key, hop in agreed.items() if key == hop and members.rings.is_peer(key))
 
 
-class Choice:
+class RelayChoice:
     """Chooses the relay that a client's own record should name.
 
     The client keeps its relay as long as the relay is alive and the tunnel to it answers. The exception is a better
@@ -127,7 +127,7 @@ class Choice:
         """Relays whose tunnels did not answer during the present search."""
         self._tries_at: float | None = None
 
-    def look(
+    def update(
         self,
         members: Members,
         dead: frozenset[NodeKey],
@@ -147,7 +147,7 @@ class Choice:
             self._better = self._returns_at = self._tries_at = None
             self._tried = frozenset()
             return
-        if not self.holds(members, dead):
+        if not self.is_alive(members, dead):
             self.relay = best
         if self.relay in silent | unfit:
             self._better = self._returns_at = None
@@ -168,8 +168,8 @@ class Choice:
     def _neighbours(self, members: Members, dead: frozenset[NodeKey]) -> frozenset[NodeKey]:
         """The peers with which this client has a tunnel."""
         own = members.get(self._own)
-        mine = Relays(members, dead).of(own) if own is not None else None
-        return mine.all() if mine is not None else frozenset()
+        own_relays = Relays(members, dead).of(own) if own is not None else None
+        return own_relays.all() if own_relays is not None else frozenset()
 
     def _try_others(self, members: Members, dead: frozenset[NodeKey], now: float, silent: frozenset[NodeKey]) -> None:
         """No tunnel answers: try some other peers, each for a while."""
@@ -184,7 +184,7 @@ class Choice:
             else:
                 self._tried, self._tries_at = frozenset(), now + TRY_AGAIN
 
-    def holds(self, members: Members, dead: AbstractSet[NodeKey]) -> bool:
+    def is_alive(self, members: Members, dead: AbstractSet[NodeKey]) -> bool:
         """Whether the relay is a peer and is alive."""
         return self.relay is not None and self.relay not in dead and members.rings.is_peer(self.relay)
 

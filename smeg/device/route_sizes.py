@@ -31,9 +31,9 @@ def route_sizes(view: View, device: DeviceState, sizes: Mapping[NodeKey, int]) -
             if route.prefix.subnet_of(overlay):
                 found[Table.MAIN, route.prefix] = sizes[route.via]
                 continue
-            for place in ((table, prefix) for prefix in _joined(route.prefix) for table in among):
-                if place in there:
-                    found[place] = min(sizes[route.via], found.get(place, sizes[route.via]))
+            for endpoint in ((table, prefix) for prefix in _joined(route.prefix) for table in among):
+                if endpoint in there:
+                    found[endpoint] = min(sizes[route.via], found.get(endpoint, sizes[route.via]))
                     break
     return found
 

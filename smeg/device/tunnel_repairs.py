@@ -20,30 +20,30 @@ def unknown_to_relays(
     members: Members,
     before: Mapping[NodeKey, NodeKey],
     relayed: Mapping[NodeKey, NodeKey],
-    seen: Mapping[bytes, Handshake],
+    stats: Mapping[bytes, Handshake],
 ) -> list[bytes]:
     """The tunnels that have to be made again, because another relay passes on their packets from now on. A relay knows
     the session of a tunnel only if it has passed on the handshake. `before` and `relayed`: member → its relay, before
     and after the change."""
 
-    def place(key: NodeKey) -> Endpoint | None:
+    def endpoint_of(key: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard reaches a member."""
-        tunnel = seen.get(members[key].standing.wireguard) if key in members else None
+        tunnel = stats.get(members[key].standing.wireguard) if key in members else None
         return tunnel.endpoint if tunnel is not None else None
 
     found = []
     for key, relay in relayed.items():
-        former, used = before.get(key), place(key)
+        former, used = before.get(key), endpoint_of(key)
         if relay == former or key not in members:
             continue
         # The other end may have come by the new relay already, or may send directly.
-        if used != place(relay) and (former is None or used == place(former)):
+        if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
             found.append(members[key].standing.wireguard)
     return found
 
 
-def strayed(
-    view: View, relayed: Iterable[NodeKey], seen: Mapping[bytes, Handshake], planned: Mapping[bytes, WgPeer]
+def answered_through_relay(
+    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, Handshake], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
 
@@ -56,12 +56,12 @@ def strayed(
     away = {members[key].standing.wireguard for key in relayed if key in members}
     elsewhere = {}
     for key, peer in planned.items():
-        used = seen[key].endpoint if key in seen else None
+        used = stats[key].endpoint if key in stats else None
         if not peer.keepalive or key in away or used is None or peer.endpoint is None:
             continue
         if used != peer.endpoint:
             elsewhere[key] = used, peer.endpoint
     if not elsewhere:
         return {}
-    owners = {place: member.standing.wireguard for member in members.table.values() for place in member.places}
+    owners = {endpoint: member.standing.wireguard for member in members.table.values() for endpoint in member.places}
     return {key: own for key, (used, own) in elsewhere.items() if owners.get(used, key) != key}

@@ -7,9 +7,9 @@ packets get through both ways. These members are asked:
 - members with several endpoints, if this node has just started and nobody answers. They are asked at all endpoints.
 - now and then, members whose packets take the gossip connection, because UDP may work again.
 
-WireGuard at the other end takes the port of the question for this node's endpoint, until a packet comes from the right
-port. So WireGuard has to send something soon after each question (`reminders`). A single packet might overtake the
-question, or be lost.
+WireGuard at the other end takes the source of the test packet for this node's endpoint, until a packet comes by the
+right path. So WireGuard has to send something soon after each test packet (`reminders`). A single packet might overtake
+the test packet, or be lost.
 """
 
 from __future__ import annotations
@@ -27,34 +27,34 @@ from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.model.device import Handshake, WgPeer
 from smeg.model.slack import Slack
 
-ASKED = 3
+MEMBERS_ASKED = 3
 """other members that are asked at a time."""
-ANSWER = 0.8
-"""seconds after which no answer is expected any more on a fast line."""
-NEW = 3.0
-"""seconds for which an interface is new. The nodes that were there before wait longer for answers, because the new one
+ANSWER_TIMEOUT = 0.8
+"""Seconds after which no answer is expected any more on a fast line."""
+NEW_FOR = 3.0
+"""Seconds for which an interface is new. The nodes that were there before wait longer for answers, because the new one
 may not be ready yet."""
-ASK_AT_ALL = 0.4
-"""seconds from the first handshake on a new interface until members are asked at all their endpoints."""
-FIRST, EVERY, LONGEST = 1.0, 8.0, 600.0
-"""seconds until a member whose packets take the gossip connection is asked first, seconds between two questions, and
+ASK_ALL_ENDPOINTS_AFTER = 0.4
+"""Seconds from the first handshake on a new interface until members are asked at all their endpoints."""
+FIRST_RETRY, RETRY_INTERVAL, LONGEST_RETRY_INTERVAL = 1.0, 8.0, 600.0
+"""Seconds until a member whose packets take the gossip connection is asked first, seconds between two test packets, and
 the upper limit of this time. It doubles each time that a member answered, but its tunnel did not work by UDP
 afterwards."""
-STEADY = 60.0
-"""seconds for which a tunnel has to work by UDP after an answer until it counts as healthy."""
+STABLE_AFTER = 60.0
+"""Seconds for which a tunnel has to work by UDP after an answer until it counts as healthy."""
 REMINDERS = 0.05, 0.2, 1.0
-"""seconds after a question."""
+"""Seconds after a test packet."""
 
 
 @dataclass(slots=True)
-class _Return:
+class _UdpRetry:
     """The attempts to use UDP again with one member."""
 
     at: float
     """When the member is asked next."""
-    every: float = EVERY
+    every: float = RETRY_INTERVAL
     answered_at: float | None = None
-    failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * EVERY, LONGEST, inf))
+    failures: Backoff = field(default_factory=lambda: Backoff(None, 2 * RETRY_INTERVAL, LONGEST_RETRY_INTERVAL, inf))
 
 
 class UdpTests:
@@ -65,7 +65,7 @@ class UdpTests:
         self._entropy = entropy
         self._wall = wall
         self._slack = slack
-        self.alone = False
+        self.udp_blocked = False
         """Whether no member answers by UDP."""
         self._new_until = -inf
         self._awaited_since = inf
@@ -75,9 +75,9 @@ class UdpTests:
         """The silent tunnels because of which others were asked, by WireGuard key."""
         self._by_tcp: frozenset[NodeKey] = frozenset()
         """The members whose packets take the gossip connection."""
-        self._returns: dict[NodeKey, _Return] = {}
-        self._drawn: dict[NodeKey, bytes] = {}
-        """The random bytes of the last question to each member."""
+        self._retries: dict[NodeKey, _UdpRetry] = {}
+        self._nonces: dict[NodeKey, bytes] = {}
+        """The random bytes of the last test packet to each member."""
         self._reminders: dict[NodeKey, list[float]] = {}
         """When WireGuard has to send something to each member that was asked."""
 
@@ -85,81 +85,81 @@ class UdpTests:
 
     def opened(self, now: float) -> None:
         """The interface exists."""
-        self._new_until = now + NEW
+        self._new_until = now + NEW_FOR
 
     def is_new(self, now: float) -> bool:
         """Whether the interface was just made, and no member has answered yet."""
         return now < self._new_until
 
-    def tried(self, now: float) -> None:
+    def handshake_started(self, now: float) -> None:
         """A member was made to shake hands."""
         if self.is_new(now) and self._awaited_since == inf:
-            self._awaited_since, self._ask_at_all_at = now, now + ASK_AT_ALL
+            self._awaited_since, self._ask_at_all_at = now, now + ASK_ALL_ENDPOINTS_AFTER
 
-    def shaken(self, at: float) -> None:
+    def handshake_completed(self, at: float) -> None:
         """The latest handshake by UDP was at this time."""
         if self._new_until > -inf or at > self._awaited_since:
             self._answered()
 
     def _answered(self) -> None:
-        self.alone, self._new_until, self._awaited_since, self._ask_at_all_at = False, -inf, inf, inf
+        self.udp_blocked, self._new_until, self._awaited_since, self._ask_at_all_at = False, -inf, inf, inf
 
-    def look(self, now: float) -> None:
-        """Update `alone`."""
-        self.alone = now >= self._alone_at()
+    def update(self, now: float) -> None:
+        """Update `udp_blocked`."""
+        self.udp_blocked = now >= self._blocked_at()
 
-    def _alone_at(self) -> float:
-        return self._awaited_since + ANSWER + self._slack.least
+    def _blocked_at(self) -> float:
+        return self._awaited_since + ANSWER_TIMEOUT + self._slack.least
 
     # Questions and answers.
 
-    def by_tcp(self, members: Iterable[NodeKey], now: float) -> None:
+    def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """The packets of these members take the gossip connection now."""
         before, self._by_tcp = self._by_tcp, frozenset(members)
-        for key in self._returns.keys() - self._by_tcp:
-            answered_at = self._returns[key].answered_at
-            if answered_at is None or now - answered_at >= STEADY:
-                del self._returns[key]
+        for key in self._retries.keys() - self._by_tcp:
+            answered_at = self._retries[key].answered_at
+            if answered_at is None or now - answered_at >= STABLE_AFTER:
+                del self._retries[key]
         for key in self._by_tcp - before:
-            known = self._returns.get(key)
+            known = self._retries.get(key)
             if known is None:
-                self._returns[key] = _Return(now + FIRST)
+                self._retries[key] = _UdpRetry(now + FIRST_RETRY)
             else:
                 every = known.failures.failed(now)
-                self._returns[key] = _Return(now + every, every, failures=known.failures)
+                self._retries[key] = _UdpRetry(now + every, every, failures=known.failures)
 
     def ask(
-        self, view: View, silent: AbstractSet[bytes], seen: Mapping[bytes, Handshake], now: float
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, Handshake], now: float
     ) -> dict[NodeKey, bytes]:
-        """The packets to send now, by member. The tunnels of the WireGuard keys `silent` do not answer. `seen` is what
+        """The packets to send now, by member. The tunnels of the WireGuard keys `silent` do not answer. `stats` is what
         WireGuard reports of all peers."""
         # Tunnels by agreement that never worked say nothing about UDP, and neither do those over the gossip connection.
         attempts = {key for key in view.dialled if view.detours.get(key) != key}
         ignored = (view.members.get(key) for key in attempts | self._by_tcp)
         silent = silent - {member.standing.wireguard for member in ignored if member is not None}
         asked = []
-        for key, known in self._returns.items():
+        for key, known in self._retries.items():
             if known.answered_at is None and now >= known.at:
                 known.at = now + known.every
                 asked.append(key)
         if now >= self._ask_at_all_at:
             # A member may be silent only because the first of its endpoints is dead.
             self._ask_at_all_at = inf
-            others = self._able_to_answer(view, frozenset(), seen)
-            asked += [key for key in others if len(view.members[key].places) > 1][:ASKED]
+            others = self._able_to_answer(view, frozenset(), stats)
+            asked += [key for key in others if len(view.members[key].places) > 1][:MEMBERS_ASKED]
         elif self._falls_silent(silent):
             # If there is nobody to ask, this counts as no answer.
             self._awaited_since = now
-            asked += self._able_to_answer(view, silent, seen)[:ASKED]
+            asked += self._able_to_answer(view, silent, stats)[:MEMBERS_ASKED]
         members = {key: view.members[key].standing.wireguard for key in asked if key in view.members}
-        self._drawn = {key: drawn for key, drawn in self._drawn.items() if key in view.members}
-        self._drawn |= {key: self._entropy(ENTROPY) for key in members}
+        self._nonces = {key: drawn for key, drawn in self._nonces.items() if key in view.members}
+        self._nonces |= {key: self._entropy(ENTROPY) for key in members}
         self._reminders |= {key: [now + each for each in REMINDERS] for key in members}
-        return {key: initiation(self._own, to, self._wall(), self._drawn[key]) for key, to in members.items()}
+        return {key: initiation(self._own, to, self._wall(), self._nonces[key]) for key, to in members.items()}
 
     def _falls_silent(self, silent: AbstractSet[bytes]) -> bool:
         """Whether another tunnel has fallen silent, and others were not asked yet."""
-        if not silent and not self._by_tcp and (self.alone or self._silent):
+        if not silent and not self._by_tcp and (self.udp_blocked or self._silent):
             self._answered()
         self._silent &= silent
         if silent <= self._silent or self._awaited_since < inf:
@@ -167,29 +167,31 @@ class UdpTests:
         self._silent = silent
         return True
 
-    def _able_to_answer(self, view: View, silent: AbstractSet[bytes], seen: Mapping[bytes, Handshake]) -> list[NodeKey]:
+    def _able_to_answer(
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, Handshake]
+    ) -> list[NodeKey]:
         """The peers that may be asked. Those with the latest handshakes come first."""
         peers = view.members.rings.peers
         known = {key: view.members[key].standing.wireguard for key in peers if key not in self._by_tcp}
         ages = {
-            key: seen[wireguard].age
+            key: stats[wireguard].age
             for key, wireguard in known.items()
-            if wireguard in seen and wireguard not in silent
+            if wireguard in stats and wireguard not in silent
         }
         return sorted(ages, key=lambda key: (ages[key] is None, ages[key] or 0.0, key))
 
-    def hear(self, packet: bytes, now: float) -> NodeKey | None:
+    def receive(self, packet: bytes, now: float) -> NodeKey | None:
         """The member that has answered with this packet."""
-        found = next((key for key, drawn in self._drawn.items() if answered(packet, drawn)), None)
+        found = next((key for key, drawn in self._nonces.items() if answered(packet, drawn)), None)
         if found is not None:
             self._answered()
-            del self._drawn[found]
+            del self._nonces[found]
             if found in self._by_tcp:
-                self._returns[found].answered_at = now
+                self._retries[found].answered_at = now
         return found
 
     def reminders(
-        self, view: View, planned: Mapping[bytes, WgPeer], seen: Mapping[bytes, Handshake], now: float
+        self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, Handshake], now: float
     ) -> dict[bytes, Endpoint]:
         """The peers to which WireGuard has to send something now, because they were asked, and where. `planned`: the
         peers as the interface should have them."""
@@ -199,25 +201,25 @@ class UdpTests:
         found: dict[bytes, Endpoint] = {}
         for member in due:
             key = member.standing.wireguard if member is not None else b""
-            if member is not None and key in planned and key in seen:
-                place = _listens_at(planned[key].endpoint, seen[key].endpoint, member.key in self._by_tcp)
-                found |= {key: place} if place is not None else {}
+            if member is not None and key in planned and key in stats:
+                endpoint = _listens_at(planned[key].endpoint, stats[key].endpoint, member.key in self._by_tcp)
+                found |= {key: endpoint} if endpoint is not None else {}
         return found
 
     @property
-    def answers_again(self) -> frozenset[NodeKey]:
+    def answering_by_udp(self) -> frozenset[NodeKey]:
         """Members whose packets take the gossip connection, although their WireGuard answers small packets by UDP."""
-        return frozenset(key for key in self._by_tcp if self._returns[key].answered_at is not None)
+        return frozenset(key for key in self._by_tcp if self._retries[key].answered_at is not None)
 
-    def next_look(self) -> float:
+    def next_poll(self) -> float:
         """The next deadline if no member answers."""
-        returns = (known.at for known in self._returns.values() if known.answered_at is None)
+        returns = (known.at for known in self._retries.values() if known.answered_at is None)
         reminders = (times[0] for times in self._reminders.values())
-        return min(self._ask_at_all_at, inf if self.alone else self._alone_at(), *returns, *reminders)
+        return min(self._ask_at_all_at, inf if self.udp_blocked else self._blocked_at(), *returns, *reminders)
 
 
-def _listens_at(planned: Endpoint | None, seen: Endpoint | None, by_tcp: bool) -> Endpoint | None:
+def _listens_at(planned: Endpoint | None, stats: Endpoint | None, by_tcp: bool) -> Endpoint | None:
     """The endpoint of a member's WireGuard. The other end may have asked at the same time. Then WireGuard here has
-    `seen` it at a port where no WireGuard listens, and `planned` has the right port. `by_tcp`: `planned` stands for the
-    gossip connection."""
-    return planned if by_tcp or (planned and seen and planned.host == seen.host) else seen
+    `stats` it at a port where no WireGuard listens, and `planned` has the right port. `set_tcp_members`: `planned`
+    stands for the gossip connection."""
+    return planned if by_tcp or (planned and stats and planned.host == stats.host) else stats

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 KEEPALIVE = 25
-"""seconds. Most NATs keep a mapping for longer than that."""
+"""Seconds. Most NATs keep a mapping for longer than that."""
 _NO_KEY = "# The private key is missing; add it with --with-private-key"
 
 
@@ -73,4 +73,4 @@ def _endpoint(endpoints: Any) -> str:
 
 def _line(value: Any) -> str:
     text = str(value)
-    return text if text.isprintable() else "".join(letter if letter.isprintable() else "?" for letter in text)
+    return text if text.isprintable() else "".join(message if message.isprintable() else "?" for message in text)

@@ -7,7 +7,7 @@ client chooses one. The relay might choose another, from which the answers would
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.device.relays import Choice, Relays, direct_peers
+from smeg.device.relays import RelayChoice, Relays, direct_peers
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.local.record import OwnRecordWriter
@@ -31,7 +31,7 @@ class OwnRelay:
         self._agreed: frozenset[NodeKey] | None = None
         """Peers with a tunnel by agreement. If relays decrypt, all members have to know of it, because what these peers
         relay to this node takes that tunnel, too. None until it is known which tunnels an earlier daemon has left."""
-        self._choice: Choice | None = None
+        self._choice: RelayChoice | None = None
 
     def hear(
         self, message: m.MembersChanged | m.LivenessChanged | m.RoutesChanged | m.PathsChanged | m.TunnelsSeen
@@ -55,8 +55,8 @@ class OwnRelay:
             return
         named = own.wanted.via
         if self._choice is None:
-            self._choice = Choice(self._own, next(iter(named), None))
-        self._choice.look(self._members, self._dead, schedule.now, self._down_or_unheard, self._silent, self._unfit)
+            self._choice = RelayChoice(self._own, next(iter(named), None))
+        self._choice.update(self._members, self._dead, schedule.now, self._down_or_unheard, self._silent, self._unfit)
         schedule.wake_at(self._choice.next_deadline())
         known = self._exits is not None and self._agreed is not None
         agreed = self._agreed if Relays(self._members, self._dead).all_read() else None

@@ -1,6 +1,5 @@
-"""Paths that two members agree on because the path that every node derives does not carry their packets.
+"""Paths that two members agree on: a direct one, a third peer as relay, or TCP. Also the preshared key of their tunnel.
 
-WireGuard accepts a packet only from the peer to which it would send the answer. So both ends have to change paths
-together. They agree by signed letters. The member that is to relay their packets also passes on the letters. Read
-`core.py` first, then `pairs.py`.
+WireGuard answers to where the last packet came from. So both ends have to change paths together. They agree by signed
+messages (`path_messages.py`), which their relays pass on. Read `core.py` first.
 """

@@ -4,142 +4,216 @@ when it answers."""
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from math import inf
 from random import Random
 
+from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.paths.desk import Desk
-from smeg.paths.letters import Kind, Letter, in_order
-from smeg.paths.pairs import ANSWER, Pair, Question
+from smeg.paths.context import PathContext
+from smeg.paths.path_messages import Kind, PathMessage, candidate_endpoints
 from smeg.schedule import Schedule
 
-YIELD = 1.0
-"""seconds that the end with the higher key waits before it asks, because one question is enough."""
+HIGHER_KEY_DELAY = 1.0
+"""Seconds that the end with the higher key waits before it asks, because one request is enough."""
+DETOUR_TIMEOUT = 1.5
+"""Seconds that the other end has to agree."""
+PAUSE, LONGEST_PAUSE = 5.0, 60.0
+"""Seconds before all relays are asked again if none was suitable, and the upper limit of this time. It doubles each
+time."""
+STABLE_AFTER = 60.0
+"""Seconds that a path has to last. After that, the next pause is short again."""
+MAX_RELAYS_TRIED = 8
+"""relays that are tried before a pause."""
+
+
+@dataclass(slots=True)
+class PendingRequest:
+    """A message that waits for its answer."""
+
+    kind: Kind
+    number: int
+    relay: NodeKey
+    """The member that passes it on."""
+    until: float
+
+
+@dataclass(slots=True)
+class Detour:
+    relay: NodeKey | None = None
+    """The member through which packets go. None for the path that every node derives."""
+    pending: PendingRequest | None = None
+    last_request: PendingRequest | None = None
+    """The last request, even if it was answered or has expired."""
+    crossed_request: tuple[PathMessage, NodeKey] | None = None
+    """A message in which the other end asked for something while this end waited for an answer, and the member that
+    brought it."""
+    refused: set[NodeKey] = field(default_factory=set)
+    """Members through which no answer came recently."""
+    paused_until: float = 0.0
+    """Nothing is asked before this time."""
+    pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
+    changed_at: float = float("-inf")
+    endpoints: tuple[Endpoint, ...] = ()
+    """The endpoints where the other end may be, as it says itself and as the relay says."""
+
+    def moved(self, relay: NodeKey | None, now: float) -> None:
+        """Packets take this path from now on."""
+        if now - self.changed_at >= STABLE_AFTER:
+            self.pauses.succeeded()
+        self.relay, self.pending, self.crossed_request, self.changed_at = relay, None, None, now
+        self.refused.clear()
+
+    def note_crossing(self, message: PathMessage, sender: NodeKey, now: float) -> None:
+        """Both ends have asked at once. This end's request counts if the answer comes early enough. Otherwise this end
+        agrees to the other's request while there is still time."""
+        self.crossed_request = message, sender
+        if self.pending is not None:
+            self.pending = replace(self.pending, until=min(self.pending.until, now + DETOUR_TIMEOUT / 2))
+
+    def timed_out(self, now: float) -> None:
+        """The other end has not agreed in time."""
+        request, self.pending = self.pending, None
+        if request is not None:
+            self.refused.add(request.relay)
+        # If the other end does not agree to return to the tunnel, the tunnel does not answer there. It will ask itself
+        # when the tunnel does.
+        if len(self.refused) >= MAX_RELAYS_TRIED or (request is not None and request.kind is Kind.DIRECT):
+            self.pause(now)
+
+    def pause(self, now: float) -> None:
+        self.refused.clear()
+        self.paused_until = now + self.pauses.failed(now)
 
 
 class Detours:
-    def __init__(self, desk: Desk, random: Random) -> None:
-        self._desk = desk
+    def __init__(self, context: PathContext, random: Random) -> None:
+        self._context = context
         self._random = random
-        self._pairs: dict[NodeKey, Pair] = {}
+        self._detours: dict[NodeKey, Detour] = {}
         """The peers to which packets take another path, or should."""
         self._by_tcp: frozenset[NodeKey] = frozenset()
         """The peers that are reached by TCP and can relay."""
 
     def hops(self) -> dict[NodeKey, NodeKey]:
-        return {key: pair.relay for key, pair in sorted(self._pairs.items()) if pair.relay is not None}
+        return {key: detour.relay for key, detour in sorted(self._detours.items()) if detour.relay is not None}
 
-    def also_at(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
+    def extra_endpoints(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
         """More endpoints for peers that are reached through a relay. Their own tunnel may answer there."""
-        return {key: pair.places for key, pair in sorted(self._pairs.items()) if pair.relay is not None and pair.places}
+        return {
+            key: detour.endpoints
+            for key, detour in sorted(self._detours.items())
+            if detour.relay is not None and detour.endpoints
+        }
 
     def resume(self, hops: Mapping[NodeKey, NodeKey], now: float) -> None:
         """An earlier daemon had agreed on these relays."""
         for key, relay in hops.items():
-            self._pairs.setdefault(key, Pair(relay, changed_at=now))
+            self._detours.setdefault(key, Detour(relay, changed_at=now))
 
-    def look(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Ask for another path where one is needed."""
-        desk, now = self._desk, schedule.now
-        if not desk.members.rings.is_peer(desk.own):
-            self._pairs.clear()
+        context, now = self._context, schedule.now
+        if not context.members.rings.is_peer(context.own):
+            self._detours.clear()
             return []
-        for key in sorted(desk.lost() - self._pairs.keys()):
-            if desk.is_peer(key):
-                self._pairs[key] = Pair(changed_at=now)
-        by_tcp = frozenset(key for key in desk.tcp.begun if key not in desk.silent)
+        for key in sorted(context.unreachable_peers() - self._detours.keys()):
+            if context.is_peer(key):
+                self._detours[key] = Detour(changed_at=now)
+        by_tcp = frozenset(key for key in context.tcp.begun if key not in context.silent)
         if by_tcp - self._by_tcp:
-            for pair in self._pairs.values():
-                pair.rests_until = 0.0
+            for detour in self._detours.values():
+                detour.paused_until = 0.0
         self._by_tcp = by_tcp
         out: list[Message] = []
-        for key, pair in list(self._pairs.items()):
-            if not desk.is_peer(key):
-                del self._pairs[key]
+        for key, detour in list(self._detours.items()):
+            if not context.is_peer(key):
+                del self._detours[key]
             else:
-                out += self._look_at(key, pair, schedule)
+                out += self._act_on(key, detour, schedule)
         return out
 
-    def _look_at(self, key: NodeKey, pair: Pair, schedule: Schedule) -> list[Message]:
-        now, is_lost = schedule.now, self._desk.is_lost(key)
-        if pair.relay is not None and not self._desk.reaches(pair.relay):
-            pair.moved(None, now)
-        if pair.question is not None:
-            if not schedule.is_due(pair.question.until):
+    def _act_on(self, key: NodeKey, detour: Detour, schedule: Schedule) -> list[Message]:
+        now, is_lost = schedule.now, self._context.is_unreachable(key)
+        if detour.relay is not None and not self._context.reaches(detour.relay):
+            detour.moved(None, now)
+        if detour.pending is not None:
+            if not schedule.is_due(detour.pending.until):
                 return []
-            pair.unanswered(now)
-            if pair.offer is not None:
-                return [self._take(pair, *pair.offer, now)]
-        if (is_lost and pair.relay is not None) or not schedule.is_due(self._asks_at(key, pair)):
+            detour.timed_out(now)
+            if detour.crossed_request is not None:
+                return [self._accept(detour, *detour.crossed_request, now)]
+        if (is_lost and detour.relay is not None) or not schedule.is_due(self._asks_at(key, detour)):
             return []
         if is_lost:
-            relay = self._choose(key, pair)
+            relay = self._choose(key, detour)
             if relay is not None:
-                return self._ask(key, pair, Kind.RELAY, relay, now)
-            pair.rest(now)
-        elif pair.relay is None:
-            del self._pairs[key]
+                return self._ask(key, detour, Kind.RELAY, relay, now)
+            detour.pause(now)
+        elif detour.relay is None:
+            del self._detours[key]
         else:
-            return self._ask(key, pair, Kind.DIRECT, pair.relay, now)
+            return self._ask(key, detour, Kind.DIRECT, detour.relay, now)
         return []
 
-    def _asks_at(self, key: NodeKey, pair: Pair) -> float:
+    def _asks_at(self, key: NodeKey, detour: Detour) -> float:
         """The time from which this end may ask."""
-        return max(pair.rests_until, pair.changed_at + (YIELD if key < self._desk.own else 0.0))
+        return max(detour.paused_until, detour.changed_at + (HIGHER_KEY_DELAY if key < self._context.own else 0.0))
 
-    def _choose(self, key: NodeKey, pair: Pair) -> NodeKey | None:
+    def _choose(self, key: NodeKey, detour: Detour) -> NodeKey | None:
         """A peer that may relay. This node reaches it. Whether it also reaches the other end, it knows itself: it
-        passes on the question only then."""
-        able = [peer for peer in self._desk.members.rings.peers if peer != key and self._desk.reaches(peer)]
-        untried = [peer for peer in able if peer not in pair.refused]
-        discreet = [peer for peer in untried if peer not in self._desk.members.reading]
+        passes on the request only then."""
+        able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
+        untried = [peer for peer in able if peer not in detour.refused]
+        discreet = [peer for peer in untried if peer not in self._context.members.reading]
         return self._random.choice(discreet or untried) if untried else None
 
-    def _ask(self, key: NodeKey, pair: Pair, kind: Kind, by: NodeKey, now: float) -> list[Message]:
-        letter = self._desk.letter(kind, key)
-        until = now + ANSWER + self._desk.slack.of(by) + self._desk.slack.of(key)
-        pair.question = pair.asked = Question(kind, letter.number, by, until)
+    def _ask(self, key: NodeKey, detour: Detour, kind: Kind, by: NodeKey, now: float) -> list[Message]:
+        message = self._context.new_message(kind, key)
+        until = now + DETOUR_TIMEOUT + self._context.slack.of(by) + self._context.slack.of(key)
+        detour.pending = detour.last_request = PendingRequest(kind, message.number, by, until)
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
-        # question also goes to the other end directly.
-        ways = (by, key) if kind is Kind.DIRECT else (by,)
-        return [self._desk.send(way, letter) for way in ways]
+        # request also goes to the other end directly.
+        hops = (by, key) if kind is Kind.DIRECT else (by,)
+        return [self._context.send(way, message) for way in hops]
 
     def leave(self, key: NodeKey, now: float) -> None:
         """Look for another relay to this peer."""
-        pair = self._pairs[key]
-        before = pair.relay
-        pair.moved(None, now)
+        detour = self._detours[key]
+        before = detour.relay
+        detour.moved(None, now)
         if before is not None:
-            pair.refused.add(before)
+            detour.refused.add(before)
 
-    def asked(self, letter: Letter, sender: NodeKey, now: float) -> list[Message]:
-        """The other end asks for another path. `sender` brought its letter, so it can also relay its packets."""
-        if not self._desk.is_peer(letter.author):
+    def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
+        """The other end asks for another path. `sender` brought its message, so it can also relay its packets."""
+        if not self._context.is_peer(message.author):
             return []
-        pair = self._pairs.setdefault(letter.author, Pair())
-        if pair.question is not None and pair.question.kind is letter.kind and self._desk.own < letter.author:
-            pair.offered(letter, sender, now)
+        detour = self._detours.setdefault(message.author, Detour())
+        if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
+            detour.note_crossing(message, sender, now)
             return []
-        if letter.kind is Kind.DIRECT and self._desk.is_lost(letter.author):
+        if message.kind is Kind.DIRECT and self._context.is_unreachable(message.author):
             return []
-        return [self._take(pair, letter, sender, now)]
+        return [self._accept(detour, message, sender, now)]
 
-    def _take(self, pair: Pair, letter: Letter, sender: NodeKey, now: float) -> Message:
+    def _accept(self, detour: Detour, message: PathMessage, sender: NodeKey, now: float) -> Message:
         """Do what the other end asks for, and confirm it."""
-        pair.places = in_order(letter, self._desk.places)
-        before = pair.relay
-        pair.moved(sender if letter.kind is Kind.RELAY else None, now)
+        detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
+        before = detour.relay
+        detour.moved(sender if message.kind is Kind.RELAY else None, now)
         # The relay stops when it passes on that both have agreed on a direct path.
-        by = before if letter.kind is Kind.DIRECT and before is not None else sender
-        return self._desk.send(by, self._desk.agree(letter))
+        by = before if message.kind is Kind.DIRECT and before is not None else sender
+        return self._context.send(by, self._context.agreement(message))
 
-    def agreed(self, letter: Letter, now: float) -> None:
-        pair = self._pairs.get(letter.author)
-        # The end with the lower key may have waited for an answer to its own question before it agreed. So its answer
+    def handle_agreement(self, message: PathMessage, now: float) -> None:
+        detour = self._detours.get(message.author)
+        # The end with the lower key may have waited for an answer to its own request before it agreed. So its answer
         # counts even if it is late.
-        late = pair.asked if pair is not None and letter.author < self._desk.own else None
-        question = (pair.question if pair is not None else None) or late
-        if pair is not None and question is not None and question.number == letter.number:
-            pair.places = in_order(letter, self._desk.places)
-            pair.moved(question.relay if question.kind is Kind.RELAY else None, now)
+        late = detour.last_request if detour is not None and message.author < self._context.own else None
+        request = (detour.pending if detour is not None else None) or late
+        if detour is not None and request is not None and request.number == message.number:
+            detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
+            detour.moved(request.relay if request.kind is Kind.RELAY else None, now)

@@ -15,28 +15,28 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import LocalError
-from smeg.paths.desk import Desk
-from smeg.paths.letters import Kind, Letter
+from smeg.paths.context import PathContext
+from smeg.paths.path_messages import Kind, PathMessage
 
 COMMAND = "evicted"
-SPEAKS = 4
+ANSWERS_SINCE = 4
 """The lowest version of the gossip protocol with which a member answers."""
 ASK_AGAIN = 0.5
-"""seconds."""
-MOST = 128
+"""Seconds."""
+MAX_ASKED = 128
 """members that are asked at once."""
-KEPT = 64
+MAX_REMEMBERED = 64
 """evictions whose answers are remembered."""
 
 
 def number_of(wireguard: bytes) -> int:
-    """The number by which letters refer to the evicted node: the beginning of its WireGuard key."""
+    """The number by which messages refer to the evicted node: the beginning of its WireGuard key."""
     return int.from_bytes(wireguard[:8], "big")
 
 
-class Evictions:
-    def __init__(self, desk: Desk) -> None:
-        self._desk = desk
+class EvictionChecks:
+    def __init__(self, context: PathContext) -> None:
+        self._context = context
         self.peers: Collection[bytes] = ()
         """The WireGuard keys of the peers of this node's interface."""
         self._gone: dict[int, set[NodeKey]] = {}
@@ -44,47 +44,47 @@ class Evictions:
         self._ask_at = 0.0
 
     def ask(self, text: object, now: float) -> tuple[dict[str, Any], list[Message]]:
-        """The members by whether they have applied the eviction of this WireGuard key, and the questions to send.
+        """The members by whether they have applied the eviction of this WireGuard key, and the requests to send.
         Raises `LocalError`."""
-        number, desk = number_of(_key(text)), self._desk
+        number, context = number_of(_key(text)), self._context
         new = number not in self._gone
         gone = self._gone[number] = self._gone.pop(number, set())
-        while len(self._gone) > KEPT:
+        while len(self._gone) > MAX_REMEMBERED:
             del self._gone[next(iter(self._gone))]
         if self.is_gone(number):
-            gone.add(desk.own)
-        left = {key: member for key, member in desk.members.items() if key not in gone}
-        unreached = desk.without_gossip & left.keys()
-        unknown = {key for key, member in left.items() if member.record.protocol < SPEAKS} - unreached
+            gone.add(context.own)
+        left = {key: member for key, member in context.members.items() if key not in gone}
+        unreached = context.without_gossip & left.keys()
+        unknown = {key for key, member in left.items() if member.record.protocol < ANSWERS_SINCE} - unreached
         waiting = left.keys() - unreached - unknown
         out: list[Message] = []
         if new or now >= self._ask_at:
             self._ask_at = now + ASK_AGAIN
-            for key in sorted(waiting - {desk.own})[:MOST]:
-                out += desk.send_derived(Letter(Kind.EVICTED, desk.own, key, number))
+            for key in sorted(waiting - {context.own})[:MAX_ASKED]:
+                out += context.send_via_relays(PathMessage(Kind.EVICTED, context.own, key, number))
         rows = {"applied": gone, "waiting": waiting, "unreached": unreached, "unknown": unknown}
         return {name: self._named(keys) for name, keys in rows.items()}, out
 
     def _named(self, keys: Iterable[NodeKey]) -> list[dict[str, str]]:
-        members = self._desk.members
+        members = self._context.members
         rows = [{"name": members[key].record.name, "node": node_id(key)} for key in keys if key in members]
         return sorted(rows, key=lambda row: (row["name"], row["node"]))
 
     def is_gone(self, number: int) -> bool:
         """Whether the evicted node is neither a member nor a peer of the interface any more, as far as this node
         knows."""
-        known = (member.standing.wireguard for member in self._desk.members.values())
+        known = (member.standing.wireguard for member in self._context.members.values())
         return all(number_of(key) != number for key in chain(self.peers, known))
 
-    def asked(self, letter: Letter) -> list[Message]:
+    def handle_request(self, message: PathMessage) -> list[Message]:
         """Another member asks whether an eviction has been applied here."""
-        desk = self._desk
-        answer = Letter(Kind.GONE, desk.own, letter.author, letter.number)
-        return desk.send_derived(answer) if self.is_gone(letter.number) else []
+        context = self._context
+        answer = PathMessage(Kind.GONE, context.own, message.author, message.number)
+        return context.send_via_relays(answer) if self.is_gone(message.number) else []
 
-    def answered(self, letter: Letter) -> None:
-        if letter.number in self._gone:
-            self._gone[letter.number].add(letter.author)
+    def handle_answer(self, message: PathMessage) -> None:
+        if message.number in self._gone:
+            self._gone[message.number].add(message.author)
 
 
 def _key(text: object) -> bytes:

@@ -16,7 +16,7 @@ from smeg.errors import RemoteError
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SEED_BYTES, SHARED_BYTES, MlKem, answer
 
 NAME_BYTES = 16
-"""bytes of the name by which letters refer to a key."""
+"""Bytes of the name by which messages refer to a key."""
 NO_KEY = bytes(NAME_BYTES)
 """The name that stands for no key."""
 _DOMAIN = b"smegmesh/1/preshared\0"
@@ -46,10 +46,10 @@ def accept(public: bytes, ends: Ends, ml_kem: MlKem = answer) -> tuple[bytes, Se
     try:
         if len(public) != PUBLIC_BYTES:
             raise ValueError("wrong size")
-        said = ml_kem(public)
+        content = ml_kem(public)
     except ValueError as error:
         raise RemoteError("bad-key", "this is not a public key of ML-KEM-768") from error
-    shared, ciphertext = said[:SHARED_BYTES], said[SHARED_BYTES:]
+    shared, ciphertext = content[:SHARED_BYTES], content[SHARED_BYTES:]
     return ciphertext, _derive(shared, public, ciphertext, ends)
 
 
@@ -57,12 +57,12 @@ def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem = answer
     """The same key, for the asker. A false ciphertext gives a different key. Raises `LocalError`, `RemoteError`."""
     if len(ciphertext) != CIPHERTEXT_BYTES:
         raise RemoteError("bad-key", "this is not a ciphertext of ML-KEM-768")
-    said = ml_kem(seed.reveal() + ciphertext)
-    return _derive(said[:SHARED_BYTES], said[SHARED_BYTES:], ciphertext, ends)
+    content = ml_kem(seed.reveal() + ciphertext)
+    return _derive(content[:SHARED_BYTES], content[SHARED_BYTES:], ciphertext, ends)
 
 
 def name_of(key: Secret | None) -> bytes:
-    """The name of a key in letters. It reveals nothing about the key."""
+    """The name of a key in messages. It reveals nothing about the key."""
     if key is None:
         return NO_KEY
     return hashlib.blake2b(key.reveal(), digest_size=NAME_BYTES, person=b"smeg-preshared").digest()

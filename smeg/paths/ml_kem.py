@@ -16,22 +16,22 @@ if TYPE_CHECKING:
     from types import ModuleType
 
 MlKem = Callable[[bytes], bytes]
-"""Answers a question. Raises `ValueError` if the question is invalid, and `LocalError` if there is no answer:
+"""Answers a request. Raises `ValueError` if the request is invalid, and `LocalError` if there is no answer:
 `no-ml-kem` if there will never be one on this host, `ml-kem-failed` if there may be one later."""
 SEED_BYTES, PUBLIC_BYTES, CIPHERTEXT_BYTES, SHARED_BYTES = 64, 1184, 1088, 32
 LONGEST = max(PUBLIC_BYTES + SHARED_BYTES, SEED_BYTES + CIPHERTEXT_BYTES)
-"""bytes of the longest question or answer."""
+"""Bytes of the longest request or answer."""
 
 
-def answer(question: bytes) -> bytes:
+def answer(request: bytes) -> bytes:
     """An `MlKem` that runs in this process. Its random numbers come from OpenSSL, and cannot be handed in."""
     mlkem = _mlkem()
-    if len(question) == PUBLIC_BYTES:
-        shared, ciphertext = mlkem.MLKEM768PublicKey.from_public_bytes(question).encapsulate()
+    if len(request) == PUBLIC_BYTES:
+        shared, ciphertext = mlkem.MLKEM768PublicKey.from_public_bytes(request).encapsulate()
         return bytes(shared + ciphertext)
-    private = mlkem.MLKEM768PrivateKey.from_seed_bytes(question[:SEED_BYTES])
+    private = mlkem.MLKEM768PrivateKey.from_seed_bytes(request[:SEED_BYTES])
     public = bytes(private.public_key().public_bytes_raw())
-    ciphertext = question[SEED_BYTES:]
+    ciphertext = request[SEED_BYTES:]
     return bytes(private.decapsulate(ciphertext)) + public if ciphertext else public
 
 

@@ -11,7 +11,7 @@ of the two members leads:
 If the confirmation is lost, the leader asks again. The session then still lasts for a minute.
 
 If a tunnel does not shake hands, the two ends compare their keys. A key that only one of them knows, because the other
-was restarted, is then dropped by both. Letters are signed and contain the names of the keys. So an attacker who can
+was restarted, is then dropped by both. Messages are signed and contain the names of the keys. So an attacker who can
 only stop packets cannot cause this.
 """
 
@@ -27,215 +27,215 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import LocalError
-from smeg.paths.desk import Desk
+from smeg.paths.context import PathContext
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
-from smeg.paths.key_letters import Step, Words, pack, read
-from smeg.paths.letters import Kind, Letter
+from smeg.paths.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.ml_kem import MlKem
+from smeg.paths.path_messages import Kind, PathMessage
 from smeg.paths.preshared_pairs import Pair, Question
 from smeg.paths.tunnels_in_use import TunnelsInUse
 from smeg.schedule import Schedule
 
-SPEAKS = 5
+KEYS_SINCE = 5
 """The lowest version of gossip with which a node agrees on keys (see `wire.VERSION`)."""
 RENEW_AFTER = 3600.0
-"""seconds for which a key is used. It is used for longer while no packets pass."""
-CALM, OVERDUE = 100.0, 140.0
-"""seconds since the last handshake. Until the first limit, the next handshake is not near. After the second, it is
+"""Seconds for which a key is used. It is used for longer while no packets pass."""
+FRESH_FOR, OVERDUE = 100.0, 140.0
+"""Seconds since the last handshake. Until the first limit, the next handshake is not near. After the second, it is
 overdue."""
 ANSWER = 2.0
-"""seconds that the other end has to answer, by way of up to two relays."""
+"""Seconds that the other end has to answer, by way of up to two relays."""
 USED_FOR = 10.0
-"""seconds after the last packets for which a tunnel counts as in use."""
-LONELY = 30.0
-"""seconds for which the end that does not lead waits for an offer before it asks for one."""
-FORGET = 600.0
-"""seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
-MOST = 1000
+"""Seconds after the last packets for which a tunnel counts as in use."""
+ASK_FOR_OFFER_AFTER = 30.0
+"""Seconds for which the end that does not lead waits for an offer before it asks for one."""
+FORGET_AFTER = 600.0
+"""Seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
+MAX_PAIRS = 1000
 """tunnels whose key is agreed on."""
 RATE, AT_ONCE = 2.0, 32
-"""questions per second, and questions at once. It takes about 3 KB to agree on a key."""
-THERE = {None: None, m.Lack.OFF: m.Lack.OFF_THERE, m.Lack.UNSUPPORTED: m.Lack.UNSUPPORTED_THERE}
+"""requests per second, and requests at once. It takes about 3 KB to agree on a key."""
+REMOTE_REASONS = {None: None, m.Lack.OFF: m.Lack.OFF_THERE, m.Lack.UNSUPPORTED: m.Lack.UNSUPPORTED_THERE}
 
 
-class PresharedKeys:
-    def __init__(self, desk: Desk, entropy: Entropy, wanted: bool, ml_kem: MlKem) -> None:
+class KeyNegotiator:
+    def __init__(self, context: PathContext, entropy: Entropy, wanted: bool, ml_kem: MlKem) -> None:
         """`wanted`: whether this node agrees on keys."""
-        self._desk = desk
+        self._context = context
         self._entropy = entropy
         self._ml_kem = ml_kem
         self._lacks = None if wanted else m.Lack.OFF
         self._pairs: dict[NodeKey, Pair] = {}
         self._in_use = TunnelsInUse()
-        self._looked_at = 0.0
+        self._polled_at = 0.0
         """When the state of WireGuard was last read."""
-        self._questions = Allowance(RATE, AT_ONCE)
+        self._rate_limit = Allowance(RATE, AT_ONCE)
         self._applied: m.PresharedApplied | None = None
-        self._found: Mapping[bytes, Secret] = {}
+        self._inherited: Mapping[bytes, Secret] = {}
         """The keys that an earlier daemon has left on the interface. Kept until the members are known."""
-        self._wanted = m.PresharedWanted(desk.mesh, 0, {})
-        self._told = m.PresharedKeys(desk.mesh, 0)
+        self._wanted = m.PresharedWanted(context.mesh, 0, {})
+        self._reported = m.PresharedKeys(context.mesh, 0)
 
     # Keys and pairs.
 
     def applied(self, message: m.PresharedApplied) -> None:
         """The interface has these keys."""
         if self._applied is None:
-            self._found, self._wanted = message.keys, m.PresharedWanted(message.mesh, message.wanted, message.keys)
+            self._inherited, self._wanted = message.keys, m.PresharedWanted(message.mesh, message.wanted, message.keys)
         self._applied = message
 
     def _is_applied(self) -> bool:
         """Whether the interface has the keys that it should have."""
         return self._applied is not None and self._applied.wanted == self._wanted.version
 
-    def seen(self, now: float) -> None:
+    def stats_changed(self, now: float) -> None:
         """The state of all tunnels was read from WireGuard."""
-        self._looked_at = now
-        in_use = self._in_use.hear(self._desk.seen, now)
-        for pair in self._pairs_of(in_use, now) if self._begin(now) else ():
+        self._polled_at = now
+        in_use = self._in_use.update(self._context.stats, now)
+        for pair in self._pairs_of(in_use, now) if self._is_ready(now) else ():
             pair.begun_at, pair.used_at = min(pair.begun_at, now), now
 
     def _pairs_of(self, wireguard: Iterable[bytes], now: float) -> list[Pair]:
         """The pairs with these WireGuard keys, if the keys belong to members."""
         found = {pair.wireguard: pair for pair in self._pairs.values()}
         new = {key for key in wireguard if key not in found}
-        for key, member in self._desk.members.table.items() if new else ():
+        for key, member in self._context.members.table.items() if new else ():
             if member.standing.wireguard in new and (pair := self._pair(key, now)) is not None:
                 found[pair.wireguard] = pair
         return [found[key] for key in wireguard if key in found]
 
     def _pair(self, key: NodeKey, now: float) -> Pair | None:
         """The pair with a member. None if there are too many pairs."""
-        wireguard = self._desk.members[key].standing.wireguard
+        wireguard = self._context.members[key].standing.wireguard
         pair = self._pairs.get(key)
         if pair is not None and pair.wireguard == wireguard:
             return pair
-        if pair is None and len(self._pairs) >= MOST:
+        if pair is None and len(self._pairs) >= MAX_PAIRS:
             return None
         pair = self._pairs[key] = Pair(wireguard)
         return pair
 
-    def _begin(self, now: float) -> bool:
+    def _is_ready(self, now: float) -> bool:
         """Whether this node's own WireGuard key in the list of members is known, and the keys on its interface are,
         too. If the WireGuard key is a new one, all pairs start again."""
-        own = self._desk.members.get(self._desk.own)
+        own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
         if own.standing.wireguard == self._wanted.own:
             return True
         # With another WireGuard key all tunnels are new.
         self._pairs.clear()
-        for key, member in self._desk.members.table.items() if self._found else ():
-            left = self._found.get(member.standing.wireguard)
+        for key, member in self._context.members.table.items() if self._inherited else ():
+            left = self._inherited.get(member.standing.wireguard)
             if left is not None and (pair := self._pair(key, now)) is not None:
-                pair.take(left, now)
+                pair.use_key(left, now)
                 # The age of this key is unknown.
                 pair.since = None
-        self._found, self._wanted = {}, replace(self._wanted, own=own.standing.wireguard)
+        self._inherited, self._wanted = {}, replace(self._wanted, own=own.standing.wireguard)
         return True
 
     # The next steps.
 
-    def look(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if not self._begin(now):
+        if not self._is_ready(now):
             return []
-        desk = self._desk
-        for key in islice(desk.silent, AT_ONCE):
+        context = self._context
+        for key in islice(context.silent, AT_ONCE):
             # The pair is needed even if there is no key here, because the other end may have one that this host has
             # lost.
-            if key in desk.members:
+            if key in context.members:
                 self._pair(key, now)
         for key, pair in list(self._pairs.items()):
-            member = desk.members.get(key)
-            if member is None or member.standing.wireguard != pair.wireguard or self._is_over(key, pair, now):
+            member = context.members.get(key)
+            if member is None or member.standing.wireguard != pair.wireguard or self._is_expired(key, pair, now):
                 del self._pairs[key]
-        out = self._want()
+        out = self._wanted_keys()
         for key, pair in sorted(self._pairs.items()):
-            if key in desk.dead:
+            if key in context.dead:
                 # A member that returns may have lost its key.
-                pair.unsure, pair.asks = pair.key is not None, pair.key
-                pair.hurry()
+                pair.unsure, pair.proposed = pair.key is not None, pair.key
+                pair.reset_pause()
             else:
-                out += [*self._answer(key, pair), *self._look_at(key, pair, now)]
-                schedule.wake_at(self._next_look(pair))
-        return [*out, *self._want(), *self._tell()]
+                out += [*self._answer(key, pair), *self._act_on(key, pair, now)]
+                schedule.wake_at(self._deadline(pair))
+        return [*out, *self._wanted_keys(), *self._report()]
 
-    def _is_over(self, key: NodeKey, pair: Pair, now: float) -> bool:
+    def _is_expired(self, key: NodeKey, pair: Pair, now: float) -> bool:
         assert self._applied is not None
-        last = max(pair.used_at, pair.heard_at, pair.compared_at)
-        idle = pair.question is None and key not in self._desk.silent and now >= last + FORGET
+        last = max(pair.used_at, pair.received_at, pair.compared_at)
+        idle = pair.question is None and key not in self._context.silent and now >= last + FORGET_AFTER
         return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
 
-    def _look_at(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
+    def _act_on(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
         if pair.question is not None and now >= pair.question.until:
-            pair.unanswered(now)
-        if pair.question is not None or now < pair.rests_until:
+            pair.timed_out(now)
+        if pair.question is not None or now < pair.paused_until:
             return []
-        lost, leads = self._is_lost(key, pair, now), self._leads(key)
-        if self._desk.members[key].record.protocol < SPEAKS:
+        lost, leads = self._needs_comparison(key, pair, now), self._leads(key)
+        if self._context.members[key].record.protocol < KEYS_SINCE:
             pair.lacks, pair.unsure = m.Lack.OLDER, False
             if lost:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
-                pair.take(None, now)
+                pair.use_key(None, now)
             return []
         if pair.lacks is m.Lack.OLDER:
             pair.lacks = None
         if self._lacks is not None and pair.key is not None:
-            pair.unsure, pair.asks = True, None
-        elif lost or (leads and pair.new is not None and self._is_calm(pair, now)):
-            pair.unsure, pair.asks = True, pair.new or pair.key
+            pair.unsure, pair.proposed = True, None
+        elif lost or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
+            pair.unsure, pair.proposed = True, pair.new or pair.key
         used = now < pair.used_at + USED_FOR and now >= pair.offers_at and self._lacks is None
         if not leads:
-            lonely = used and pair.key is None and now >= pair.begun_at + LONELY
-            words = Words(Step.ASK, name_of(pair.key), lacks=self._lacks)
-            return self._ask(key, pair, words, now) if pair.unsure or lonely else []
+            lonely = used and pair.key is None and now >= pair.begun_at + ASK_FOR_OFFER_AFTER
+            body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._lacks)
+            return self._ask(key, pair, body, now) if pair.unsure or lonely else []
         if pair.unsure:
             # This end's interface has to have the key before the other end is told to rely on it.
-            words = Words(Step.TAKE, name_of(pair.asks), lacks=self._lacks)
-            return self._ask(key, pair, words, now) if self._is_applied() else []
+            body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._lacks)
+            return self._ask(key, pair, body, now) if self._is_applied() else []
         due = pair.since is None or now >= pair.since + RENEW_AFTER
         return self._offer(key, pair, now) if used and due and pair.new is None else []
 
-    def _next_look(self, pair: Pair) -> float | None:
-        """When an answer is due, or another question."""
+    def _deadline(self, pair: Pair) -> float | None:
+        """When an answer is due, or another request."""
         if pair.question is not None:
             return pair.question.until
-        return pair.rests_until if pair.unsure and self._is_applied() else None
+        return pair.paused_until if pair.unsure and self._is_applied() else None
 
     def _leads(self, key: NodeKey) -> bool:
-        """Whether this node leads, of the two. If one of them is a client, the client leads, because its letters go
+        """Whether this node leads, of the two. If one of them is a client, the client leads, because its messages go
         straight to its relay."""
-        clients = [self._desk.members[one].role is Role.CLIENT for one in (self._desk.own, key)]
-        return clients[0] if clients[0] != clients[1] else self._desk.own < key
+        clients = [self._context.members[one].role is Role.CLIENT for one in (self._context.own, key)]
+        return clients[0] if clients[0] != clients[1] else self._context.own < key
 
-    def _shaken_at(self, pair: Pair) -> float | None:
+    def _last_handshake(self, pair: Pair) -> float | None:
         """The time of the last handshake between the two."""
-        tunnel = self._desk.seen.get(pair.wireguard)
-        return self._looked_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
+        tunnel = self._context.stats.get(pair.wireguard)
+        return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
 
-    def _is_calm(self, pair: Pair, now: float) -> bool:
-        shaken_at = self._shaken_at(pair)
-        return shaken_at is not None and now < shaken_at + CALM
+    def _has_fresh_session(self, pair: Pair, now: float) -> bool:
+        shaken_at = self._last_handshake(pair)
+        return shaken_at is not None and now < shaken_at + FRESH_FOR
 
-    def _is_lost(self, key: NodeKey, pair: Pair, now: float) -> bool:
+    def _needs_comparison(self, key: NodeKey, pair: Pair, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
-        silence, shaken_at = self._desk.silent.get(key), self._shaken_at(pair)
+        silence, shaken_at = self._context.silent.get(key), self._last_handshake(pair)
         if silence is not None:
             return pair.compared_at < silence.since
         overdue = shaken_at is not None and now >= shaken_at + OVERDUE and now < pair.used_at + USED_FOR
         return overdue and shaken_at is not None and pair.compared_at < shaken_at + OVERDUE
 
-    # Letters.
+    # Messages.
 
-    def _ask(self, key: NodeKey, pair: Pair, words: Words, now: float, seed: Secret | None = None) -> list[Message]:
-        if not self._questions.take(now):
-            pair.rests_until = now + 1.0
+    def _ask(self, key: NodeKey, pair: Pair, body: KeyMessage, now: float, seed: Secret | None = None) -> list[Message]:
+        if not self._rate_limit.take(now):
+            pair.paused_until = now + 1.0
             return []
-        letter = self._desk.letter(Kind.KEY, key, pack(words))
-        pair.question = Question(words.step, letter.number, now + ANSWER + pair.pause, seed)
-        peers = all(self._desk.members.rings.is_peer(one) for one in (self._desk.own, key))
-        return [self._desk.send(key, letter)] if peers else self._desk.send_derived(letter)
+        message = self._context.new_message(Kind.KEY, key, pack(body))
+        pair.question = Question(body.step, message.number, now + ANSWER + pair.pause, seed)
+        peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
+        return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
     def _offer(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
         try:
@@ -243,106 +243,106 @@ class PresharedKeys:
         except LocalError as error:
             self._failed(pair, error, now)
             return []
-        return self._ask(key, pair, Words(Step.OFFER, data=public), now, seed)
+        return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
 
     def _failed(self, pair: Pair, error: LocalError, now: float) -> None:
         """ML-KEM gave no answer."""
         if error.problem.code == "no-ml-kem":
             self._lacks = m.Lack.UNSUPPORTED
         else:
-            pair.unanswered(now)
+            pair.timed_out(now)
 
     def _ends(self, asker: NodeKey, answerer: NodeKey) -> Ends:
-        one, two = ((key, self._desk.members[key].standing.wireguard) for key in (asker, answerer))
-        return Ends(self._desk.mesh, one, two)
+        one, two = ((key, self._context.members[key].standing.wireguard) for key in (asker, answerer))
+        return Ends(self._context.mesh, one, two)
 
-    def hear(self, letter: Letter, sender: NodeKey, now: float) -> list[Message]:
-        """Handles a letter from the other end. Raises `RemoteError`."""
-        words = read(letter.body)
-        pair = self._pair(letter.author, now) if self._begin(now) else None
+    def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
+        """Handles a message from the other end. Raises `RemoteError`."""
+        body = read(message.body)
+        pair = self._pair(message.author, now) if self._is_ready(now) else None
         if pair is None:
             return []
-        question = pair.question if pair.question is not None and pair.question.number == words.answers else None
-        if question is None and letter.number <= pair.heard:
+        question = pair.question if pair.question is not None and pair.question.number == body.reply_to else None
+        if question is None and message.number <= pair.last_number:
             return []
-        pair.heard, pair.heard_at = max(pair.heard, letter.number), now
-        pair.lacks = THERE[words.lacks]
-        match words.step, self._leads(letter.author):
+        pair.last_number, pair.received_at = max(pair.last_number, message.number), now
+        pair.lacks = REMOTE_REASONS[body.refusal]
+        match body.step, self._leads(message.author):
             case Step.OFFER, False:
-                return self._accept(pair, letter, words, sender, now)
+                return self._accept(pair, message, body, sender, now)
             case Step.TAKE, False:
-                self._mend(pair, letter.author, words.key not in (name_of(pair.key), name_of(pair.new)))
-                pair.take(pair.known(words.key) if self._lacks is None else None, now)
+                self._plan_handshake(pair, message.author, body.key not in (name_of(pair.key), name_of(pair.new)))
+                pair.use_key(pair.known(body.key) if self._lacks is None else None, now)
                 pair.agreed(now)
-                pair.answers = letter.number, sender
+                pair.pending_reply = message.number, sender
                 if pair.key is None:
                     # The other end has to offer another key.
                     pair.refused(now)
             case Step.ACCEPT, True if question is not None and question.seed is not None:
-                self._complete(pair, letter.author, words, question.seed, now)
+                self._complete(pair, message.author, body, question.seed, now)
             case Step.HAS, True if question is not None and question.step is Step.TAKE:
-                self._mend(pair, letter.author, pair.differs or words.key != name_of(pair.asks))
-                pair.take(pair.known(words.key), now)
+                self._plan_handshake(pair, message.author, pair.differs or body.key != name_of(pair.proposed))
+                pair.use_key(pair.known(body.key), now)
                 pair.agreed(now)
             case Step.ASK, True:
-                pair.differs = words.key != name_of(pair.key)
-                pair.take(pair.known(words.key), now)
-                pair.question, pair.unsure, pair.asks, pair.used_at = None, True, pair.key, now
-                pair.hurry()
+                pair.differs = body.key != name_of(pair.key)
+                pair.use_key(pair.known(body.key), now)
+                pair.question, pair.unsure, pair.proposed, pair.used_at = None, True, pair.key, now
+                pair.reset_pause()
         return []
 
-    def _mend(self, pair: Pair, key: NodeKey, differs: bool) -> None:
+    def _plan_handshake(self, pair: Pair, key: NodeKey, differs: bool) -> None:
         """Both ends will have the same key. Start a handshake if different keys have prevented one."""
-        pair.shakes = key in self._desk.silent or (differs and self._shaken_at(pair) is None)
+        pair.needs_handshake = key in self._context.silent or (differs and self._last_handshake(pair) is None)
 
-    def _accept(self, pair: Pair, letter: Letter, words: Words, sender: NodeKey, now: float) -> list[Message]:
+    def _accept(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> list[Message]:
         """The answer to an offer. There is none if this node may be able to answer later, because the other end asks
         again."""
         pair.question = None
         ciphertext = b""
         if self._lacks is None:
             try:
-                ciphertext, pair.new = accept(words.data, self._ends(letter.author, letter.to), self._ml_kem)
+                ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
             except LocalError as error:
                 self._failed(pair, error, now)
                 if self._lacks is None:
                     return []
-        said = Words(Step.ACCEPT, name_of(pair.new), letter.number, self._lacks, ciphertext)
-        return [self._desk.send(sender, self._desk.letter(Kind.KEY, letter.author, pack(said)))]
+        content = KeyMessage(Step.ACCEPT, name_of(pair.new), message.number, self._lacks, ciphertext)
+        return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
 
-    def _complete(self, pair: Pair, author: NodeKey, words: Words, seed: Secret, now: float) -> None:
+    def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         """Take in the answer to an offer."""
-        if words.lacks is not None:
+        if body.refusal is not None:
             pair.refused(now)
             return
         try:
-            key = complete(seed, words.data, self._ends(self._desk.own, author), self._ml_kem)
+            key = complete(seed, body.data, self._ends(self._context.own, author), self._ml_kem)
         except LocalError as error:
             self._failed(pair, error, now)
             return
-        if name_of(key) == words.key:
+        if name_of(key) == body.key:
             pair.question, pair.new = None, key
         else:
             # One of the two does not know yet that the other has a new WireGuard key.
-            pair.unanswered(now)
+            pair.timed_out(now)
 
     def _answer(self, key: NodeKey, pair: Pair) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
         if not self._is_applied():
             return []
         out: list[Message] = []
-        if pair.answers is not None:
-            (number, sender), pair.answers = pair.answers, None
-            said = Words(Step.HAS, name_of(pair.key), number, self._lacks)
-            out.append(self._desk.send(sender, self._desk.letter(Kind.KEY, key, pack(said))))
-        if pair.shakes:
-            pair.shakes = False
-            out.append(m.ShakeHands(self._desk.mesh, pair.wireguard))
+        if pair.pending_reply is not None:
+            (number, sender), pair.pending_reply = pair.pending_reply, None
+            content = KeyMessage(Step.HAS, name_of(pair.key), number, self._lacks)
+            out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
+        if pair.needs_handshake:
+            pair.needs_handshake = False
+            out.append(m.ShakeHands(self._context.mesh, pair.wireguard))
         return out
 
     # Messages to other actors.
 
-    def _want(self) -> list[Message]:
+    def _wanted_keys(self) -> list[Message]:
         """The keys that the interface should have, if they have changed."""
         keys = {pair.wireguard: pair.key for pair in self._pairs.values() if pair.key is not None}
         if keys == self._wanted.keys:
@@ -350,13 +350,13 @@ class PresharedKeys:
         self._wanted = replace(self._wanted, version=self._wanted.version + 1, keys=keys)
         return [self._wanted]
 
-    def _tell(self) -> list[Message]:
+    def _report(self) -> list[Message]:
         tunnels = {
-            key: pair.told(self._shaken_at(pair))
+            key: pair.status(self._last_handshake(pair))
             for key, pair in self._pairs.items()
             if pair.key is not None or pair.lacks is not None
         }
-        if (tunnels, self._lacks) == (self._told.tunnels, self._told.lacks):
+        if (tunnels, self._lacks) == (self._reported.tunnels, self._reported.lacks):
             return []
-        self._told = m.PresharedKeys(self._desk.mesh, self._told.version + 1, tunnels, self._lacks)
-        return [self._told]
+        self._reported = m.PresharedKeys(self._context.mesh, self._reported.version + 1, tunnels, self._lacks)
+        return [self._reported]

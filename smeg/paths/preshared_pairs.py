@@ -8,18 +8,18 @@ from math import inf
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import Lack, PresharedKey
 from smeg.paths.key_agreement import NO_KEY, name_of
-from smeg.paths.key_letters import Step
+from smeg.paths.key_messages import Step
 
 PAUSE, GROWS, LONGEST_PAUSE = 1.0, 1.5, 3600.0
-"""seconds before a member that did not answer is asked again, the factor by which this time grows, and its upper limit.
+"""Seconds before a member that did not answer is asked again, the factor by which this time grows, and its upper limit.
 If an answer was lost while keys were being changed, another one has to come before the session ends."""
 REFUSED = 3600.0
-"""seconds before a member that has no key to give is asked for one again."""
+"""Seconds before a member that has no key to give is asked for one again."""
 
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A letter that waits for its answer."""
+    """A message that waits for its answer."""
 
     step: Step
     number: int
@@ -46,21 +46,21 @@ class Pair:
 
     question: Question | None = None
     unsure: bool = False
-    """Whether the other end may have another key. If this node leads, the other end has to take the key `asks`."""
-    asks: Secret | None = None
+    """Whether the other end may have another key. If this node leads, the other end has to take the key `proposed`."""
+    proposed: Secret | None = None
     differs: bool = False
     """Whether the other end was found to have another key."""
-    answers: tuple[int, NodeKey] | None = None
-    """The number of the letter to answer as soon as the interface has the key, and the member that brought the
-    letter."""
-    shakes: bool = False
+    pending_reply: tuple[int, NodeKey] | None = None
+    """The number of the message to answer as soon as the interface has the key, and the member that brought the
+    message."""
+    needs_handshake: bool = False
     """Whether to start a handshake at that time."""
-    heard: int = 0
-    """The highest number of a letter from the other end."""
-    heard_at: float = -inf
+    last_number: int = 0
+    """The highest number of a message from the other end."""
+    received_at: float = -inf
     compared_at: float = -inf
     """When both ends were last known to have the same key."""
-    rests_until: float = -inf
+    paused_until: float = -inf
     pause: float = PAUSE
     offers_at: float = -inf
     """No new key is asked for before this time."""
@@ -68,7 +68,7 @@ class Pair:
     used_at: float = -inf
     """When packets were first and last seen to pass."""
 
-    def take(self, key: Secret | None, now: float) -> None:
+    def use_key(self, key: Secret | None, now: float) -> None:
         """Use this key from now on."""
         self.new = None
         if key != self.key:
@@ -80,8 +80,8 @@ class Pair:
         """The key with this name. None if it is not known here."""
         return next((key for key in (self.key, self.new) if name != NO_KEY and name_of(key) == name), None)
 
-    def unanswered(self, now: float) -> None:
-        self.question, self.rests_until = None, now + self.pause
+    def timed_out(self, now: float) -> None:
+        self.question, self.paused_until = None, now + self.pause
         self.pause = min(GROWS * self.pause, LONGEST_PAUSE)
 
     def refused(self, now: float) -> None:
@@ -90,15 +90,15 @@ class Pair:
 
     def agreed(self, now: float) -> None:
         """Both ends have the same key."""
-        self.question, self.unsure, self.asks, self.differs = None, False, None, False
+        self.question, self.unsure, self.proposed, self.differs = None, False, None, False
         self.compared_at = now
-        self.hurry()
+        self.reset_pause()
 
-    def hurry(self) -> None:
+    def reset_pause(self) -> None:
         """Ask again without waiting."""
-        self.rests_until, self.pause = -inf, PAUSE
+        self.paused_until, self.pause = -inf, PAUSE
 
-    def told(self, shaken_at: float | None) -> PresharedKey:
+    def status(self, shaken_at: float | None) -> PresharedKey:
         """The state as other actors get it. `shaken_at` is the time of the last handshake."""
         if self.key is None:
             return PresharedKey(lacks=self.lacks)

@@ -9,9 +9,9 @@ from smeg.device.trials import has_session
 from smeg.model.device import Handshake
 
 WINDOW = 60.0
-"""seconds after which counting starts again."""
+"""Seconds after which counting starts again."""
 ENOUGH = 1000
-"""bytes within that time, in both directions together. Handshakes and keep-alives take at most 350."""
+"""Bytes within that time, in both directions together. Handshakes and keep-alives take at most 350."""
 
 
 class TunnelsInUse:
@@ -20,15 +20,15 @@ class TunnelsInUse:
         """The counters at the beginning of the present window."""
         self._since = 0.0
 
-    def hear(self, seen: Mapping[bytes, Handshake], now: float) -> list[bytes]:
+    def update(self, stats: Mapping[bytes, Handshake], now: float) -> list[bytes]:
         """The WireGuard keys of the tunnels that are in use. Packets from before the first call do not count."""
-        counted = self._counted if self._counted is not None else seen
+        counted = self._counted if self._counted is not None else stats
         if self._counted is None or now - self._since >= WINDOW:
-            self._counted, self._since = seen, now
-        alive = {key: tunnel for key, tunnel in seen.items() if has_session(tunnel)}
+            self._counted, self._since = stats, now
+        alive = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
         return [key for key, tunnel in alive.items() if _moved(tunnel, counted.get(key)) >= ENOUGH]
 
 
 def _moved(tunnel: Handshake, before: Handshake | None) -> int:
-    """bytes."""
+    """Bytes."""
     return tunnel.received + tunnel.sent - (before.received + before.sent if before is not None else 0)

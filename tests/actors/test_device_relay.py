@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from random import Random
 
-from actors.device_relay import LEARN_SOON, Relay
+from actors.device_relay import READ_SOON, SharedPort
 from smeg.device.path_probes import PathProbes
 from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
@@ -56,7 +56,7 @@ class Bench:
     def __init__(self) -> None:
         self.places = {KEYS[each]: PLACES[each] for each in (ALICE, BOB)}
         probes = PathProbes(RELAY, Random(1).randbytes)
-        self.relay = Relay(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
+        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
         self.port = Port()
         self.relay.opened(self.port)
         assert self.passed(0.0, (A, call(BOB)), (B, answer(TWO, ONE))) == [B, A]
@@ -68,7 +68,7 @@ class Bench:
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
         """The endpoints to which these packets were sent on."""
         self.port.arriving, self.port.sent = list(packets), []
-        self.relay.hear(now)
+        self.relay.receive(now)
         return [to for to, _ in self.port.sent]
 
 
@@ -77,7 +77,7 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.passed(1.0, (B, data(ONE)))
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
     bench.places[KEYS[ALICE]] = MOVED
-    assert bench.passed(1.0 + LEARN_SOON, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
+    assert bench.passed(1.0 + READ_SOON, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
 
 
@@ -96,7 +96,7 @@ def test_a_daemon_that_is_started_again_goes_on_with_the_sessions_that_the_kerne
     flows = set(bench.port.flows)
     again = Bench.__new__(Bench)
     again.places, again.port = bench.places, bench.port
-    again.relay = Relay(
+    again.relay = SharedPort(
         KEYS[RELAY], PathProbes(RELAY, Random(2).randbytes), lambda _: None, again._tunnels, lambda: 0.0
     )
     again.relay.opened(again.port)

@@ -29,8 +29,8 @@ def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> Target:
     behind: tuple[IPv6Network, ...] = ()
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25, behind=behind)
     made = Target(view, LiteralUnderlay(), lambda: WALL, worked)
-    made.hear(m.LinksMade(HOME.id, 1, gossip))
-    made.hear(m.MembersChanged(HOME.id, 1, Members.of(dict(desk.members.items()))))
+    made.update(m.LinksMade(HOME.id, 1, gossip))
+    made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(desk.members.items()))))
     return made
 
 
@@ -65,13 +65,13 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
     made, found = target(), Endpoint("192.0.2.9", 51820)
     assert chosen(made) == DEAD
     curve = made.view.members[OTHER.key].standing.curve
-    assert made.hear(m.MembersFoundAt(HOME.id, 1, {curve: found}))
+    assert made.update(m.MembersFoundAt(HOME.id, 1, {curve: found}))
     assert chosen(made) == found
     # If the member does not answer there, all its other endpoints are tried.
     trial = Trial(0.0, 0.0, tried={found: 0.0})
     made.try_next({OTHER.wireguard_key: trial}, 1.0)
     assert chosen(made) == DEAD
-    assert not made.hear(m.MembersFoundAt(HOME.id, 1, {curve: found})), "this is no news"
+    assert not made.update(m.MembersFoundAt(HOME.id, 1, {curve: found})), "this is no news"
 
 
 def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
@@ -83,5 +83,5 @@ def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients()
     made = Target(
         View(HOME.id, own.key, desk.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
-    made.hear(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
+    made.update(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
     assert made.view.silent == {OTHER.key}

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, MeasuredPaths
-from smeg.device.path_size import CHECK, LEAST, RAISE, STEP
+from smeg.device.path_size import CHECK, MIN_MTU, RAISE, STEP
 from smeg.documents.keys import NodeKey
 from tests.builders import QUICK
 
@@ -43,7 +43,7 @@ class Link:
                 self.sent += 1
                 if echo.size <= self.takes and self.chance.random() >= self.lost:
                     self.paths.answered(echo.to, echo.number, self.back)
-            at = self.paths.next_look()
+            at = self.paths.next_deadline()
             self.now = min(started + seconds, self.now + 1.0 if used or at is None else max(at, self.now))
         return self.now - started
 
@@ -53,11 +53,11 @@ class Link:
 
 
 @QUICK
-@given(st.integers(LEAST, 1500), st.floats(0, 0.2), st.integers(0, 2**32))
+@given(st.integers(MIN_MTU, 1500), st.floats(0, 0.2), st.integers(0, 2**32))
 def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(takes: int, lost: float, seed: int) -> None:
     link = Link(takes, lost, seed)
     link.play(RAISE / 2)
-    assert link.size <= max(takes, LEAST)
+    assert link.size <= max(takes, MIN_MTU)
     if not lost:
         assert link.size > min(takes, MTU) - STEP
 
@@ -75,13 +75,13 @@ def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_
 
 
 def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when_packets_take_another() -> None:
-    link = Link(LEAST - 1)
-    assert link.play(60, lambda: link.paths.narrow() == {ONE}) <= 4
-    assert link.size == LEAST, "no interface can have a smaller MTU"
+    link = Link(MIN_MTU - 1)
+    assert link.play(60, lambda: link.paths.small_packets_only() == {ONE}) <= 4
+    assert link.size == MIN_MTU, "no interface can have a smaller MTU"
     link.takes = 1500
-    link.paths.begin()
+    link.paths.restart()
     link.play(3)
-    assert (link.size, link.paths.narrow()) == (MTU, frozenset())
+    assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
 
 
 def test_who_answers_nothing_gets_packets_of_any_size_and_nothing_is_said_of_the_path() -> None:
@@ -122,7 +122,7 @@ def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_
     assert link.sent == sent
     assert (link.size, link.paths.quality()) == (1300, {})
     link.play(KEEP, used=False)
-    assert (link.size, link.paths.next_look()) == (MTU, inf)
+    assert (link.size, link.paths.next_deadline()) == (MTU, inf)
 
 
 def test_of_many_members_those_are_measured_that_came_first() -> None:

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import View
-from smeg.device.member_endpoints import MOST, MemberEndpoints
+from smeg.device.member_endpoints import MAX_REMEMBERED, MemberEndpoints
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
@@ -66,7 +66,7 @@ class Reached:
         return self.endpoints.of([self.member], self.view, 0.0)[0]
 
     def look_again(self) -> bool:
-        return self.endpoints.look_again([self.member.standing.wireguard], self.view, 0.0)
+        return self.endpoints.choose_again([self.member.standing.wireguard], self.view, 0.0)
 
     def is_kept_open(self) -> bool:
         """Whether WireGuard keeps a NAT mapping to the member open."""
@@ -164,8 +164,8 @@ def test_the_latest_endpoint_that_worked_comes_first_then_one_that_gossip_has_re
 
 
 def test_only_the_latest_endpoints_that_worked_are_remembered() -> None:
-    places = tuple(Endpoint("192.0.2.1", port) for port in range(1, MOST + 10))
+    places = tuple(Endpoint("192.0.2.1", port) for port in range(1, MAX_REMEMBERED + 10))
     reached = Reached(Underlay(*places), *places)
     remembered = [reached.answer(place) for place in places[1:]][-1]
-    assert len(remembered) == MOST
+    assert len(remembered) == MAX_REMEMBERED
     assert remembered[0] == places[-1]

@@ -21,8 +21,8 @@ class Pair:
 
     def __init__(self, other_from: Endpoint = THERE, other_listens: bool = True) -> None:
         self.one, self.other = (PathProbes(own, Random(1).randbytes) for own in (ONE, OTHER))
-        self.one.seek({x25519_public(OTHER): (THERE,)}, 0.0)
-        self.other.seek({x25519_public(ONE): (HERE,)}, 0.0)
+        self.one.set_members({x25519_public(OTHER): (THERE,)}, 0.0)
+        self.other.set_members({x25519_public(ONE): (HERE,)}, 0.0)
         self._other_from = other_from
         self._reached = {HERE: self.one, other_from: self.other} if other_listens else {HERE: self.one}
 
@@ -32,9 +32,9 @@ class Pair:
             packets = [(packet, HERE, place) for packet, place in self.one.due(now)]
             packets += [(packet, self._other_from, place) for packet, place in self.other.due(now)]
             for packet, source, place in packets:
-                answer = self._reached[place].hear(packet, source) if place in self._reached else None
+                answer = self._reached[place].receive(packet, source) if place in self._reached else None
                 if answer is not None and source in self._reached:
-                    assert self._reached[source].hear(answer, place) is None
+                    assert self._reached[source].receive(answer, place) is None
             now += EVERY
 
     def found(self) -> list[Endpoint | None]:
@@ -46,7 +46,7 @@ def test_both_ends_find_each_other() -> None:
     pair.run(EVERY)
     assert pair.found() == [THERE, HERE]
     assert pair.one.due(100.0) == []
-    assert pair.one.next_look() == inf
+    assert pair.one.next_poll() == inf
 
 
 def test_a_member_that_comes_from_an_unexpected_port_is_found_there() -> None:
@@ -64,31 +64,31 @@ def test_a_path_that_works_in_one_direction_only_is_not_found() -> None:
 def test_strangers_get_no_answer_and_prove_nothing() -> None:
     pair = Pair()
     stranger = PathProbes(secret("stranger"), Random(2).randbytes)
-    stranger.seek({x25519_public(ONE): (HERE,)}, 0.0)
+    stranger.set_members({x25519_public(ONE): (HERE,)}, 0.0)
     ((unknown, _),), ((sent, _),) = stranger.due(0.0), pair.one.due(0.0)
-    answer = pair.other.hear(sent, HERE)
+    answer = pair.other.receive(sent, HERE)
     assert answer is not None
     late = PathProbes(ONE, Random(3).randbytes)
-    late.seek({x25519_public(OTHER): (THERE,)}, 0.0)
+    late.set_members({x25519_public(OTHER): (THERE,)}, 0.0)
     for packet in (unknown, sent, sent[:-1], sent + b"x", b"", answer[:-1]):
-        assert pair.one.hear(packet, UNEXPECTED) is None
-    assert late.hear(answer, UNEXPECTED) is None, "an answer to something else"
+        assert pair.one.receive(packet, UNEXPECTED) is None
+    assert late.receive(answer, UNEXPECTED) is None, "an answer to something else"
     assert pair.one.answered == late.answered == {}
 
 
 def test_a_member_with_an_impossible_key_is_left_out() -> None:
     probes = PathProbes(ONE, Random(1).randbytes)
-    probes.seek({bytes(32): (HERE,), x25519_public(OTHER): (THERE,)}, 0.0)
+    probes.set_members({bytes(32): (HERE,), x25519_public(OTHER): (THERE,)}, 0.0)
     assert [place for _, place in probes.due(0.0)] == [THERE]
 
 
 def test_attempts_become_rarer_but_never_end() -> None:
     probes, now, times = PathProbes(ONE, Random(1).randbytes), 0.0, list[float]()
-    probes.seek({x25519_public(OTHER): (THERE,)}, now)
+    probes.set_members({x25519_public(OTHER): (THERE,)}, now)
     while now < 3600.0:
         assert len(probes.due(now)) == 1
         times.append(now)
-        now = probes.next_look()
+        now = probes.next_poll()
     pauses = [round(after - before, 3) for before, after in pairwise(times)]
     assert pauses == sorted(pauses)
     assert (pauses[0], pauses[-1]) == (EVERY, LONGEST)

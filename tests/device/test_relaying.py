@@ -9,17 +9,17 @@ from hypothesis import strategies as st
 
 from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.device.relaying import (
-    ANSWERS_WITHIN,
     AT_ONCE,
     COOKIE,
-    CROSSES,
+    CROSSING_WINDOW,
     DATA,
+    FORMER_RELAY_GRACE,
     INITIATION,
-    LINGERS,
-    LIVES,
     RATE,
+    RELAYED_SESSION_LIFETIME,
     RESPONSE,
-    Relaying,
+    RESPONSE_TIMEOUT,
+    RelayTable,
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
@@ -57,15 +57,15 @@ def cookie(to: int) -> bytes:
     return (COOKIE + octets(to)).ljust(64, b"c")
 
 
-def relay(own=RELAY, through: Mapping = {}, places: Mapping = PLACES) -> Relaying:
+def relay(own=RELAY, through: Mapping = {}, places: Mapping = PLACES) -> RelayTable:
     """A relay that has a tunnel with each other member. It reaches some of them `through` other relays."""
-    made = Relaying(KEYS[own])
+    made = RelayTable(KEYS[own])
     tunnels = {KEYS[each]: Handshake(places[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own}
-    made.learn(tunnels, [KEYS[each] for each in through], 0.0)
+    made.set_endpoints(tunnels, [KEYS[each] for each in through], 0.0)
     return made
 
 
-def connected(made: Relaying, now: float = 0.0) -> Relaying:
+def connected(made: RelayTable, now: float = 0.0) -> RelayTable:
     """The relay, after Alice has made a session with Bob. She has the number `ONE`, he has `TWO`."""
     assert made.pass_on(call(BOB), A, now) == [B]
     assert made.pass_on(answer(TWO, ONE), B, now) == [A]
@@ -77,7 +77,7 @@ def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
     assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
     assert made.pass_on(data(TWO), A, 1.0) == [B]
     assert made.pass_on(data(ONE), B, 1.0) == [A]
-    assert made.numbers() == {ONE, TWO}
+    assert made.session_numbers() == {ONE, TWO}
 
 
 def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
@@ -107,7 +107,7 @@ PACKETS = st.one_of(
 def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
     made = connected(relay())
     assert made.pass_on(packet, source, 1.0) == []
-    assert made.numbers() == {ONE, TWO}
+    assert made.session_numbers() == {ONE, TWO}
 
 
 def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
@@ -139,7 +139,7 @@ def test_of_two_calls_that_cross_only_the_first_arrives() -> None:
     assert made.pass_on(call(BOB), A, 0.0) == [B]
     assert made.pass_on(call(ALICE, 5, BOB), B, 0.1) == []
     assert made.pass_on(call(CAROL, 6, BOB), B, 0.1) == [C]
-    assert made.pass_on(call(ALICE, 7, BOB), B, CROSSES) == [A], "the first call was in vain"
+    assert made.pass_on(call(ALICE, 7, BOB), B, CROSSING_WINDOW) == [A], "the first call was in vain"
 
 
 def test_a_call_does_not_go_in_a_circle_of_relays_that_disagree() -> None:
@@ -169,7 +169,7 @@ def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
 def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
     made, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
     tunnels = {KEYS[each]: Handshake(place, 1.0, 0, 0) for each, place in {**PLACES, ALICE: moved}.items()}
-    made.learn(tunnels, [], 0.0)
+    made.set_endpoints(tunnels, [], 0.0)
     assert made.pass_on(data(ONE), B, 1.0) == [moved]
     assert made.pass_on(data(TWO), moved, 1.0) == [B]
     assert made.pass_on(data(TWO), A, 1.0) == []
@@ -188,7 +188,7 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
     ):
         assert made.pass_on(packet, source, 0.0)
     made.end(KEYS[BOB], KEYS[ALICE])
-    assert made.numbers() == {2, 12, 3, 13}
+    assert made.session_numbers() == {2, 12, 3, 13}
     assert [made.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [[], [at], [at]]
     assert [made.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [[], [A], [A]]
 
@@ -196,10 +196,10 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
 def test_sessions_and_calls_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
     made = connected(relay())
     assert made.pass_on(call(CAROL, 5), A, 1.0) == [C]
-    made.pass_on(call(CAROL, 6), A, 1.0 + ANSWERS_WITHIN)
-    assert made.pass_on(answer(7, 5), C, 1.0 + ANSWERS_WITHIN) == []
-    made.pass_on(call(CAROL, 8), A, LIVES)
-    assert made.numbers() == set()
+    made.pass_on(call(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
+    assert made.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) == []
+    made.pass_on(call(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
+    assert made.session_numbers() == set()
 
 
 def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
@@ -218,6 +218,6 @@ def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> N
     made = connected(relay())
     tunnels = {KEYS[each]: Handshake(PLACES[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
     tunnels[KEYS[ALICE]] = Handshake(A, 1.0, 0, 0)
-    for now, expected in ((1.0, [A]), (1.0 + LINGERS, [])):
-        made.learn(tunnels, [KEYS[BOB]], now)
+    for now, expected in ((1.0, [A]), (1.0 + FORMER_RELAY_GRACE, [])):
+        made.set_endpoints(tunnels, [KEYS[BOB]], now)
         assert made.pass_on(data(ONE), B, now) == expected

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import View, wanted
-from smeg.device.relays import RETURN_AFTER, Choice, Relays, tunnels
+from smeg.device.relays import RETURN_AFTER, RelayChoice, Relays, tunnels
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -247,15 +247,15 @@ def test_favourites_are_the_same_whether_the_dead_are_skipped_or_have_never_been
 # The relay that a client's record names.
 
 
-def chosen_at(choice: Choice, dead: frozenset[NodeKey], now: float) -> NodeKey | None:
-    choice.look(everybody(), dead, now)
+def chosen_at(choice: RelayChoice, dead: frozenset[NodeKey], now: float) -> NodeKey | None:
+    choice.update(everybody(), dead, now)
     return choice.relay
 
 
 def test_a_client_moves_at_once_when_its_carrier_dies_and_returns_when_that_has_lived_for_a_minute() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
-    choice = Choice(own)
+    choice = RelayChoice(own)
     assert chosen_at(choice, NOBODY, 0.0) == best
     assert chosen_at(choice, frozenset({best}), 1.0) == second
     assert choice.next_deadline() is None
@@ -269,7 +269,7 @@ def test_a_client_moves_at_once_when_its_carrier_dies_and_returns_when_that_has_
 def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
-    choice = Choice(own, second)
+    choice = RelayChoice(own, second)
     for now in range(0, 600, 30):
         assert chosen_at(choice, frozenset({best}) if now % 60 else NOBODY, now) == second
 
@@ -277,16 +277,16 @@ def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
 def test_a_client_keeps_what_its_last_record_named_and_stays_where_it_is_when_all_are_dead() -> None:
     own = clients()[0]
     third = next(key for key in peers() if key not in everybody().rings.favourites(own))
-    choice = Choice(own, third)
+    choice = RelayChoice(own, third)
     assert chosen_at(choice, NOBODY, 0.0) == third
     assert chosen_at(choice, frozenset(peers()), 100.0) == third
 
 
 def test_a_record_names_the_carrier_first_then_the_peers_of_the_routes_that_are_taken() -> None:
     own = clients()[0]
-    choice = Choice(own)
+    choice = RelayChoice(own)
     assert choice.via(peers()) == ()
-    choice.look(everybody(), NOBODY, 0.0)
+    choice.update(everybody(), NOBODY, 0.0)
     assert choice.relay is not None
     assert choice.via([]) == (choice.relay,)
     others = [key for key in peers() if key != choice.relay]
@@ -296,14 +296,16 @@ def test_a_record_names_the_carrier_first_then_the_peers_of_the_routes_that_are_
     assert len(choice.via(many)) == MAX_VIA
 
 
-def look(choice: Choice, now: float, silent: frozenset[NodeKey] = NOBODY, unfit: frozenset[NodeKey] = NOBODY) -> None:
-    choice.look(everybody(), NOBODY, now, silent=silent, unfit=unfit)
+def look(
+    choice: RelayChoice, now: float, silent: frozenset[NodeKey] = NOBODY, unfit: frozenset[NodeKey] = NOBODY
+) -> None:
+    choice.update(everybody(), NOBODY, now, silent=silent, unfit=unfit)
 
 
 def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one_does() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
-    choice = Choice(own, best)
+    choice = RelayChoice(own, best)
     look(choice, 0.0, frozenset({best}))
     assert choice.relay == second
     tried, now = set(), 0.0
@@ -321,7 +323,7 @@ def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one
 def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_other() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
-    choice = Choice(own, best)
+    choice = RelayChoice(own, best)
     look(choice, 0.0, unfit=frozenset({best}))
     assert choice.relay == second
     for now in range(1, 600, 30):

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.device.desired_state import View
-from smeg.device.tunnel_repairs import strayed
+from smeg.device.tunnel_repairs import answered_through_relay
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Handshake, WgPeer
@@ -20,7 +20,7 @@ def found(at: Endpoint | None, own: NodeKey = OWN, relayed: Iterable[NodeKey] = 
     """The stray answers of a node with a tunnel to `MEMBER`, whose last packets came from the endpoint `at`."""
     peer = WgPeer(WIREGUARD, (), MEMBER.places[0], 25)
     view = View(MESH.id, own, everybody(), NOBODY, (), 51820, 1420, 25)
-    return strayed(view, relayed, {WIREGUARD: Handshake(at, 1.0, 0, 0)}, {WIREGUARD: peer})
+    return answered_through_relay(view, relayed, {WIREGUARD: Handshake(at, 1.0, 0, 0)}, {WIREGUARD: peer})
 
 
 def test_a_tunnel_in_which_the_last_packets_came_through_a_relay_is_found() -> None:

@@ -8,7 +8,7 @@ from math import inf
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.trials import EACH, FIRST, LONGEST_PAUSE, NOTICED, SUSPECT, Trials
+from smeg.device.trials import ATTEMPT_TIMEOUT, FIRST_TIMEOUT, LONGEST_PAUSE, SUSPECT_AFTER, WAKE_DELAY, Trials
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import Handshake
 from smeg.model.round_trip import UNKNOWN, RoundTrip
@@ -40,11 +40,11 @@ class Tunnel:
         """Look whenever a look is due, and at least every 5 s."""
         end = self.now + seconds
         while True:
-            self.now = min(self.trials.next_look(), self.now + 5.0, end)
+            self.now = min(self.trials.next_poll(), self.now + 5.0, end)
             self.sent += 1000 * sends
             self.received += 1000 * (sends and answered and self.shaken_at is not None)
             age = self.now - self.shaken_at if self.shaken_at is not None else None
-            self.trials.hear({PEER: Handshake(self.made[-1][1], age, self.received, self.sent)}, self.now)
+            self.trials.update({PEER: Handshake(self.made[-1][1], age, self.received, self.sent)}, self.now)
             for key in self.trials.due(self.now):
                 endpoint = self.trials.open[key].choose(PLACES, self.now)
                 if endpoint is not None:
@@ -64,7 +64,7 @@ def new(answering: set[Endpoint]) -> Tunnel:
 @given(st.sets(st.sampled_from(PLACES), min_size=1))
 def test_an_endpoint_that_answers_is_found_by_the_first_round(answering: set[Endpoint]) -> None:
     tunnel = new(answering)
-    tunnel.run(FIRST + len(PLACES) * EACH)
+    tunnel.run(FIRST_TIMEOUT + len(PLACES) * ATTEMPT_TIMEOUT)
     assert tunnel.made[-1][1] in answering
     assert not tunnel.trials.open
     before = len(tunnel.made)
@@ -77,9 +77,9 @@ def test_where_nothing_answers_the_rounds_become_rare_and_never_end() -> None:
     tunnel.run(3600.0)
     last = [at for at, _ in tunnel.made if at > 3600.0 - 2 * LONGEST_PAUSE]
     assert len(PLACES) <= len(last) <= 3 * len(PLACES)
-    assert tunnel.trials.open[PEER].told
+    assert tunnel.trials.open[PEER].is_silent
     tunnel.answering = {PLACES[3]}
-    tunnel.run(LONGEST_PAUSE + 6 * EACH)
+    tunnel.run(LONGEST_PAUSE + 6 * ATTEMPT_TIMEOUT)
     assert not tunnel.trials.open
 
 
@@ -88,7 +88,7 @@ def test_a_tunnel_that_falls_silent_is_tried_elsewhere_and_traffic_in_one_direct
     tunnel.run(60.0, sends=True)
     tunnel.answering = {PLACES[2]}
     tunnel.shaken_at = None
-    tunnel.run(5.0 + SUSPECT + 4 * EACH, sends=True)
+    tunnel.run(5.0 + SUSPECT_AFTER + 4 * ATTEMPT_TIMEOUT, sends=True)
     assert tunnel.made[-1][1] == PLACES[2]
     tunnel.run(300.0)
     before = len(tunnel.made)
@@ -102,7 +102,7 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
     for _ in range(2):
         tunnel.run(60.0, sends=True)
         before, tunnel.answering, tunnel.shaken_at = len(tunnel.made), set(), None
-        tunnel.run(5.0 + SUSPECT, sends=True)
+        tunnel.run(5.0 + SUSPECT_AFTER, sends=True)
         assert len(tunnel.made) > before
         tunnel.answering = {PLACES[0]}
 
@@ -114,19 +114,19 @@ def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second
     slack.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN)
     trials = Trials(b"c" * 32 if second else OWN, slack)
     trials.begin({PEER: PLACES[0]}, 0.0)
-    assert trials.due(EACH + seconds) == []
+    assert trials.due(ATTEMPT_TIMEOUT + seconds) == []
     # The handshake was answered in time. From now on, each packet is answered with the same delay.
     for tenth in range(1, 200):
-        now = EACH + seconds + tenth / 10
+        now = ATTEMPT_TIMEOUT + seconds + tenth / 10
         received = max(0, tenth - round(10 * seconds)) * 1000
-        trials.hear({PEER: Handshake(PLACES[0], tenth / 10, received, tenth * 1000)}, now)
+        trials.update({PEER: Handshake(PLACES[0], tenth / 10, received, tenth * 1000)}, now)
         assert trials.due(now) == []
 
 
 def test_an_idle_tunnel_wakes_nobody() -> None:
     tunnel = new({PLACES[0]})
-    tunnel.run(FIRST + 1.0)
-    assert tunnel.trials.next_look() == inf
+    tunnel.run(FIRST_TIMEOUT + 1.0)
+    assert tunnel.trials.next_poll() == inf
 
 
 def retries_through_a_relay(own: bytes) -> list[float]:
@@ -134,9 +134,9 @@ def retries_through_a_relay(own: bytes) -> list[float]:
     trials, found = Trials(own), []
     trials.keep({PEER: None}, relayed={PEER})
     unanswered = {PEER: Handshake(PLACES[0], None, 0, 148)}
-    trials.hear(unanswered, NOTICED, talked={PEER})
-    while (now := trials.next_look()) < 60.0:
-        trials.hear(unanswered, now)
+    trials.update(unanswered, WAKE_DELAY, talked={PEER})
+    while (now := trials.next_poll()) < 60.0:
+        trials.update(unanswered, now)
         for key in trials.due(now):
             trials.open[key].retry(now)
             found.append(round(now, 1))
@@ -162,5 +162,5 @@ def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
 def test_additional_keepalives_need_no_answer() -> None:
     trials = Trials(OWN)
     for second in range(10):
-        trials.hear({PEER: Handshake(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
+        trials.update({PEER: Handshake(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
     assert not trials.open

@@ -8,7 +8,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import View
-from smeg.device.udp_tests import ANSWER, ASK_AT_ALL, ASKED, EVERY, FIRST, NEW, REMINDERS, STEADY, UdpTests
+from smeg.device.udp_tests import (
+    ANSWER_TIMEOUT,
+    ASK_ALL_ENDPOINTS_AFTER,
+    FIRST_RETRY,
+    MEMBERS_ASKED,
+    NEW_FOR,
+    REMINDERS,
+    RETRY_INTERVAL,
+    STABLE_AFTER,
+    UdpTests,
+)
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import LOCALHOST
@@ -43,45 +53,45 @@ class Asking:
         return self.udp.ask(self.view, {*silent}, seen, now)
 
     def is_alone(self, now: float) -> bool:
-        self.udp.look(now)
-        return self.udp.alone
+        self.udp.update(now)
+        return self.udp.udp_blocked
 
 
 # A node that has just started.
 
 
 @QUICK
-@given(TIMES, st.floats(0.0, NEW / 2), st.lists(st.floats(0.0, NEW / 3)))
+@given(TIMES, st.floats(0.0, NEW_FOR / 2), st.lists(st.floats(0.0, NEW_FOR / 3)))
 def test_a_new_node_is_alone_soon_after_its_first_attempt(opened: float, first: float, more: list[float]) -> None:
     asking = Asking()
     asking.udp.opened(opened)
     began = opened + first
     for after in [0.0, *sorted(more)]:
-        asking.udp.tried(began + after)
-    assert asking.udp.next_look() == began + ASK_AT_ALL
-    asking.ask((), began + ASK_AT_ALL)
-    assert not asking.is_alone(began + 0.9 * ANSWER)
-    assert asking.is_alone(began + ANSWER)
+        asking.udp.handshake_started(began + after)
+    assert asking.udp.next_poll() == began + ASK_ALL_ENDPOINTS_AFTER
+    asking.ask((), began + ASK_ALL_ENDPOINTS_AFTER)
+    assert not asking.is_alone(began + 0.9 * ANSWER_TIMEOUT)
+    assert asking.is_alone(began + ANSWER_TIMEOUT)
 
 
 @QUICK
-@given(st.floats(0.0, 0.9 * NEW), TIMES)
+@given(st.floats(0.0, 0.9 * NEW_FOR), TIMES)
 def test_one_answer_shows_that_a_new_node_is_not_alone(answered: float, later: float) -> None:
     asking = Asking()
     asking.udp.opened(0.0)
-    asking.udp.tried(0.0)
+    asking.udp.handshake_started(0.0)
     asking.is_alone(answered)
-    asking.udp.shaken(answered)
-    asking.udp.tried(answered)
+    asking.udp.handshake_completed(answered)
+    asking.udp.handshake_started(answered)
     assert not asking.is_alone(answered + later)
 
 
 @QUICK
-@given(st.floats(NEW, 1000.0), TIMES)
+@given(st.floats(NEW_FOR, 1000.0), TIMES)
 def test_an_older_node_is_not_alone_because_a_new_one_is_slow(came: float, later: float) -> None:
     asking = Asking()
     asking.udp.opened(0.0)
-    asking.udp.tried(came)
+    asking.udp.handshake_started(came)
     assert not asking.is_alone(came + later)
 
 
@@ -91,26 +101,26 @@ def test_an_older_node_is_not_alone_because_a_new_one_is_slow(came: float, later
 def test_a_node_is_alone_if_no_other_member_answers_in_time() -> None:
     asking = Asking()
     asked = asking.ask([SILENT], 0.0)
-    assert len(asked) == ASKED
+    assert len(asked) == MEMBERS_ASKED
     assert OTHERS[0] not in asked
-    assert not asking.is_alone(0.9 * ANSWER)
-    assert asking.is_alone(ANSWER)
+    assert not asking.is_alone(0.9 * ANSWER_TIMEOUT)
+    assert asking.is_alone(ANSWER_TIMEOUT)
 
 
 @QUICK
-@given(st.integers(0, ASKED - 1))
+@given(st.integers(0, MEMBERS_ASKED - 1))
 def test_one_answer_shows_that_a_node_is_not_alone(number: int) -> None:
     asking = Asking()
     key, packet = list(asking.ask([SILENT], 0.0).items())[number]
-    assert asking.udp.hear(response(packet), 0.1) == key
-    assert asking.udp.hear(response(packet), 0.2) is None
-    assert not asking.is_alone(10 * ANSWER)
+    assert asking.udp.receive(response(packet), 0.1) == key
+    assert asking.udp.receive(response(packet), 0.2) is None
+    assert not asking.is_alone(10 * ANSWER_TIMEOUT)
 
 
 def test_a_node_is_not_alone_any_more_when_its_tunnel_answers() -> None:
     asking = Asking()
     asking.ask([SILENT], 0.0)
-    assert asking.is_alone(ANSWER)
+    assert asking.is_alone(ANSWER_TIMEOUT)
     assert asking.ask((), 2.0) == {}
     assert not asking.is_alone(2.0)
 
@@ -118,19 +128,19 @@ def test_a_node_is_not_alone_any_more_when_its_tunnel_answers() -> None:
 def test_a_node_is_still_alone_while_tunnels_answer_only_by_tcp() -> None:
     asking = Asking()
     asking.ask([SILENT], 0.0)
-    assert asking.is_alone(ANSWER)
-    asking.udp.by_tcp(OTHERS[:1], ANSWER)
-    asking.ask((), ANSWER)
-    assert asking.is_alone(ANSWER)
+    assert asking.is_alone(ANSWER_TIMEOUT)
+    asking.udp.set_tcp_members(OTHERS[:1], ANSWER_TIMEOUT)
+    asking.ask((), ANSWER_TIMEOUT)
+    assert asking.is_alone(ANSWER_TIMEOUT)
 
 
 def test_others_are_asked_again_if_another_tunnel_has_fallen_silent_meanwhile() -> None:
     asking = Asking()
     packet = next(iter(asking.ask([SILENT], 0.0).values()))
     assert asking.ask([SILENT, ANOTHER], 0.1) == {}
-    asking.udp.hear(response(packet), 0.2)
-    assert not asking.is_alone(ANSWER)
-    assert asking.ask([SILENT, ANOTHER], ANSWER)
+    asking.udp.receive(response(packet), 0.2)
+    assert not asking.is_alone(ANSWER_TIMEOUT)
+    assert asking.ask([SILENT, ANOTHER], ANSWER_TIMEOUT)
     assert asking.ask([SILENT, ANOTHER], 10.0) == {}, "there is no news"
 
 
@@ -145,26 +155,26 @@ def times(asking: Asking, since: float, until: float) -> list[float]:
 
 def test_a_member_is_asked_until_it_answers_and_less_often_if_udp_fails_again() -> None:
     asking = Asking()
-    asking.udp.by_tcp(OTHERS[:1], 0.0)
-    assert times(asking, 0.0, 20.0) == [FIRST, FIRST + EVERY, FIRST + 2 * EVERY]
+    asking.udp.set_tcp_members(OTHERS[:1], 0.0)
+    assert times(asking, 0.0, 20.0) == [FIRST_RETRY, FIRST_RETRY + RETRY_INTERVAL, FIRST_RETRY + 2 * RETRY_INTERVAL]
     (packet,) = asking.ask((), 30.0).values()
-    assert asking.udp.hear(response(packet), 30.0) == OTHERS[0]
-    assert asking.udp.answers_again == {OTHERS[0]}
+    assert asking.udp.receive(response(packet), 30.0) == OTHERS[0]
+    assert asking.udp.answering_by_udp == {OTHERS[0]}
     assert times(asking, 31.0, 60.0) == []
-    asking.udp.by_tcp((), 60.0)
-    assert asking.udp.answers_again == frozenset()
-    asking.udp.by_tcp(OTHERS[:1], 70.0)
-    assert times(asking, 70.0, 110.0) == [70.0 + 2 * EVERY, 70.0 + 4 * EVERY]
+    asking.udp.set_tcp_members((), 60.0)
+    assert asking.udp.answering_by_udp == frozenset()
+    asking.udp.set_tcp_members(OTHERS[:1], 70.0)
+    assert times(asking, 70.0, 110.0) == [70.0 + 2 * RETRY_INTERVAL, 70.0 + 4 * RETRY_INTERVAL]
 
 
 def test_a_member_whose_tunnel_has_worked_by_udp_for_a_while_is_soon_asked_again() -> None:
     asking = Asking()
-    asking.udp.by_tcp(OTHERS[:1], 0.0)
-    (packet,) = asking.ask((), FIRST).values()
-    asking.udp.hear(response(packet), FIRST)
-    asking.udp.by_tcp((), FIRST + STEADY)
-    asking.udp.by_tcp(OTHERS[:1], 100.0)
-    assert times(asking, 100.0, 110.0) == [100.0 + FIRST, 100.0 + FIRST + EVERY]
+    asking.udp.set_tcp_members(OTHERS[:1], 0.0)
+    (packet,) = asking.ask((), FIRST_RETRY).values()
+    asking.udp.receive(response(packet), FIRST_RETRY)
+    asking.udp.set_tcp_members((), FIRST_RETRY + STABLE_AFTER)
+    asking.udp.set_tcp_members(OTHERS[:1], 100.0)
+    assert times(asking, 100.0, 110.0) == [100.0 + FIRST_RETRY, 100.0 + FIRST_RETRY + RETRY_INTERVAL]
 
 
 # Packets from WireGuard's own port, which have to follow each question.
@@ -180,14 +190,14 @@ def asked_at_once(by_tcp: bool) -> Asking:
     """A node that has just asked the first member."""
     asking = Asking()
     if by_tcp:
-        asking.udp.by_tcp(OTHERS[:1], -FIRST)
+        asking.udp.set_tcp_members(OTHERS[:1], -FIRST_RETRY)
     assert OTHERS[0] in asking.ask([ANOTHER], 0.0)
     return asking
 
 
 def test_a_member_that_was_asked_gets_several_packets() -> None:
     asking = asked_at_once(by_tcp=False)
-    assert asking.udp.next_look() == REMINDERS[0]
+    assert asking.udp.next_poll() == REMINDERS[0]
     looks = [number / 100 for number in range(200)]
     assert [now for now in looks if reminded(asking, now, LISTENS, LISTENS)] == list(REMINDERS)
 

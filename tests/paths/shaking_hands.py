@@ -38,7 +38,7 @@ class End:
         self.gone = False
         """Whether it has no tunnel to the other member."""
         self.told = m.PresharedKeys(MESH.id, 0)
-        self.letters = 0
+        self.messages = 0
 
     def start(self) -> None:
         """Start the daemon, which finds the key that an earlier one has left in WireGuard."""
@@ -71,7 +71,7 @@ class End:
         for out in [*core.handle(message, couple.now), *core.settle(couple.now)]:
             match out:
                 case m.SendMember(mesh, channel, _, payload):
-                    self.letters += 1
+                    self.messages += 1
                     couple.post(self.other, m.Received(mesh, channel, self.node.key, b"", payload))
                 case m.PresharedWanted():
                     couple.later(0.01, lambda core=core, wanted=out: self._take(core, wanted))
@@ -107,14 +107,14 @@ class Couple:
         self.random = Random(seed)
         self.numbers = count(1)
         self.loss = self.repetition = 0.0
-        """The probabilities that a letter is lost, and that it arrives twice."""
+        """The probabilities that a message is lost, and that it arrives twice."""
         self.delay = 0.02
-        """seconds that a letter takes at most."""
+        """seconds that a message takes at most."""
         self.talks = True
         self.lost = 0
         """The number of lost packets."""
         self.sent: list[tuple[End, m.Received]] = []
-        """All letters, each with its receiver."""
+        """All messages, each with its receiver."""
         self._bytes = 0
         self._tried_at = -REJECT
         self._agenda: list[tuple[float, int, Callable[[], None]]] = []
@@ -135,12 +135,12 @@ class Couple:
     def later(self, seconds: float, what: Callable[[], None]) -> None:
         heapq.heappush(self._agenda, (self.now + seconds, next(self.numbers), what))
 
-    def post(self, to: Node, letter: m.Received) -> None:
+    def post(self, to: Node, message: m.Received) -> None:
         (end,) = (end for end in self.ends if end.node is to)
-        self.sent.append((end, letter))
+        self.sent.append((end, message))
         for _ in range(2 if self.random.random() < self.repetition else 1):
             if self.random.random() >= self.loss:
-                self.later(self.random.uniform(0.001, self.delay), lambda: end.tell(letter))
+                self.later(self.random.uniform(0.001, self.delay), lambda: end.tell(message))
 
     def run(self, seconds: float) -> None:
         until = self.now + seconds

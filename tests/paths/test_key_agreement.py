@@ -18,7 +18,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, RemoteError
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
-from smeg.paths.key_letters import Step, Words, pack, read
+from smeg.paths.key_messages import KeyMessage, Step, pack, read
 from tests.paths.shaking_hands import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)
@@ -84,7 +84,7 @@ def test_what_is_no_public_key_or_no_ciphertext_is_refused(data: bytes) -> None:
     st.sampled_from([None, m.Lack.OFF, m.Lack.UNSUPPORTED]),
 )
 def test_what_is_written_reads_back(step: Step, key: bytes, answers: int, lacks: m.Lack | None) -> None:
-    words = Words(step, key, answers, lacks)
+    words = KeyMessage(step, key, answers, lacks)
     assert read(pack(words)) == words
 
 

@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.device import Handshake
 from smeg.paths.core import Paths
-from smeg.paths.letters import Kind, Letter, forward, read, write
+from smeg.paths.path_messages import Kind, PathMessage, forward, read, write
 from tests.builders import WALL, Desk, MadeMesh
 
 MESH = MadeMesh("home")
@@ -53,7 +53,7 @@ class Peers:
         self.hops: dict[NodeKey, dict[NodeKey, NodeKey]] = {key: {} for key in self.cores}
         self.also_at: dict[NodeKey, Mapping[NodeKey, tuple[Endpoint, ...]]] = {}
         self.relaying: set[NodeKey] = set()
-        self.letters = 0
+        self.messages = 0
         self._versions = count(1)
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
         for key in self.cores:
@@ -77,10 +77,10 @@ class Peers:
         while True:
             timers = [(at, 0, key) for key, core in self.cores.items() if (at := core.next_deadline()) is not None]
             timer = min(timers, default=(end, 0, None))
-            letter = self._agenda[0][0] if self._agenda else end
-            if min(timer[0], letter) >= end:
+            message = self._agenda[0][0] if self._agenda else end
+            if min(timer[0], message) >= end:
                 break
-            if letter <= timer[0]:
+            if message <= timer[0]:
                 self.now, _, key, message = heapq.heappop(self._agenda)
                 if key in self.cores:
                     self.tell(key, message)
@@ -94,7 +94,7 @@ class Peers:
         for out in [*core.handle(message, self.now), *core.settle(self.now)]:
             match out:
                 case m.SendMember(mesh, channel, to, payload):
-                    self.letters += 1
+                    self.messages += 1
                     received = m.Received(mesh, channel, key, b"", payload)
                     heapq.heappush(self._agenda, (self.now + DELAY, next(self._versions), to, received))
                 case m.PathsChanged():
@@ -126,7 +126,7 @@ def test_two_peers_that_lose_each_other_send_by_way_of_a_third_and_back_when_the
     peers.block()
     peers.run(4.0)
     assert not any(peers.hops.values())
-    assert peers.letters < 16
+    assert peers.messages < 16
 
 
 def test_two_that_are_relayed_learn_where_else_to_look_for_each_other() -> None:
@@ -200,12 +200,12 @@ def test_whoever_has_a_relay_in_common_reaches_each_other(blocked: list[Pair], s
 
 def test_nobody_writes_in_anothers_name_and_what_is_damaged_is_no_letter() -> None:
     one, other, third = NODES[:3]
-    payload = write(MESH.id, Letter(Kind.RELAY, one.key, other.key, 7), one.identity)
-    letter = read(MESH.id, payload)
-    assert letter == Letter(Kind.RELAY, one.key, other.key, 7)
-    assert read(MESH.id, forward(letter.passed_on(None), payload)).hops == 1
+    payload = write(MESH.id, PathMessage(Kind.RELAY, one.key, other.key, 7), one.identity)
+    message = read(MESH.id, payload)
+    assert message == PathMessage(Kind.RELAY, one.key, other.key, 7)
+    assert read(MESH.id, forward(message.forwarded(None), payload)).hops == 1
     with pytest.raises(RemoteError):
-        read(MESH.id, write(MESH.id, letter, third.identity))
+        read(MESH.id, write(MESH.id, message, third.identity))
     with pytest.raises(RemoteError):
         read("other", payload)
     for at in range(len(payload)):
@@ -214,4 +214,4 @@ def test_nobody_writes_in_anothers_name_and_what_is_damaged_is_no_letter() -> No
             found = read(MESH.id, broken)
         except RemoteError:
             continue
-        assert (found.kind, found.author, found.to, found.number) == (letter.kind, one.key, other.key, 7)
+        assert (found.kind, found.author, found.to, found.number) == (message.kind, one.key, other.key, 7)

@@ -1,4 +1,4 @@
-"""Preshared keys: both ends of a tunnel in use agree on one, and lost, repeated or late letters cost no packet."""
+"""Preshared keys: both ends of a tunnel in use agree on one, and lost, repeated or late messages cost no packet."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(clie
     assert second is not None
     assert second != first
     assert couple.lost == 0
-    assert sum(end.letters for end in couple.ends) == 8
+    assert sum(end.messages for end in couple.ends) == 8
 
 
 def test_an_idle_tunnel_costs_no_letter() -> None:
     couple = Couple()
     couple.talks = False
     couple.run(2 * RENEW_AFTER)
-    assert [end.letters for end in couple.ends] == [0, 0]
+    assert [end.messages for end in couple.ends] == [0, 0]
 
 
 @settings(max_examples=25, deadline=None)
@@ -111,11 +111,11 @@ def test_who_comes_back_is_reached_at_once_whether_it_has_its_key_or_not(
 def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why(off: int) -> None:
     couple = Couple(able=(off != 0, off != 1))
     couple.run(10 * SOON)
-    letters = sum(end.letters for end in couple.ends)
+    messages = sum(end.messages for end in couple.ends)
     couple.run(RENEW_AFTER / 2)
     assert couple.common() is None
     assert couple.lost == 0
-    assert sum(end.letters for end in couple.ends) <= letters + 4
+    assert sum(end.messages for end in couple.ends) <= messages + 4
     here, there = couple.ends[off], couple.ends[1 - off]
     assert here.told.lacks is m.Lack.OFF
     assert there.told.tunnels[here.node.key].lacks is m.Lack.OFF_THERE
@@ -138,7 +138,7 @@ def test_letters_that_somebody_sends_again_change_nothing() -> None:
     couple = Couple()
     couple.run(2 * SOON)
     key = couple.common()
-    for to, letter in list(couple.sent):
-        to.tell(letter)
+    for to, message in list(couple.sent):
+        to.tell(message)
     couple.run(2 * SOON)
     assert couple.common() == key

@@ -13,7 +13,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from smeg.device.hops import Hops
-from smeg.device.relays import Tunnels, direct_peers, tunnels
+from smeg.device.relays import ClientRelays, direct_peers, tunnels
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -82,31 +82,33 @@ def _of_peer(own: NodeKey, members: Members, dead: AbstractSet[NodeKey]) -> Hops
 
 
 def _of_client(own: Member, members: Members, dead: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
-    mine = tunnels(own, members, dead)
-    if mine is None:
+    own_relays = tunnels(own, members, dead)
+    if own_relays is None:
         return Hops(frozenset(), {})
-    mine = replace(mine, direct=mine.direct | agreed - {mine.relay})
-    to = {peer: peer for peer in mine.direct}
+    own_relays = replace(own_relays, direct=own_relays.direct | agreed - {own_relays.relay})
+    to = {peer: peer for peer in own_relays.direct}
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
-    others = members.rings.clients if mine.direct else ()
+    others = members.rings.clients if own_relays.direct else ()
     for key in others:
-        theirs = tunnels(members[key], members, dead) if key != own.key and key not in dead else None
-        between = _between(mine, theirs) if theirs is not None else None
-        if between not in (None, mine.relay):
+        their_relays = tunnels(members[key], members, dead) if key != own.key and key not in dead else None
+        between = _between(own_relays, their_relays) if their_relays is not None else None
+        if between not in (None, own_relays.relay):
             to[key] = between
-    return Hops(mine.all(), to, mine.relay)
+    return Hops(own_relays.all(), to, own_relays.relay)
 
 
-def _between(mine: Tunnels, theirs: Tunnels) -> NodeKey | None:
+def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
     """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
     packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
-    whole = [peer for peer in {mine.relay, theirs.relay} if mine.leads(peer) and theirs.leads(peer)]
+    whole = [
+        peer for peer in {own_relays.relay, their_relays.relay} if own_relays.leads(peer) and their_relays.leads(peer)
+    ]
     return min(whole, default=None)
 
 
 def _last_relay(own: Member, client: Member, members: Members, dead: AbstractSet[NodeKey]) -> NodeKey:
     """The relay that has a tunnel with this client, on the way from this node."""
-    theirs, mine = (tunnels(each, members, dead) for each in (client, own))
-    assert theirs is not None, "a relay leads to it"
-    between = _between(mine, theirs) if own.role is Role.CLIENT and mine is not None else None
-    return between or theirs.relay
+    their_relays, own_relays = (tunnels(each, members, dead) for each in (client, own))
+    assert their_relays is not None, "a relay leads to it"
+    between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
+    return between or their_relays.relay

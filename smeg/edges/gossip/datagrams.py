@@ -41,7 +41,7 @@ Send = Callable[[str, NodeKey, bytes], bool]
 
 
 @dataclass(slots=True)
-class _Line:
+class _MemberSocket:
     """The socket that represents one member of one mesh."""
 
     socket: socket.socket
@@ -57,11 +57,11 @@ class Datagrams:
     def __init__(self, send: Send) -> None:
         self._send = send
         self._epoll = select.epoll()
-        self._lines: dict[tuple[str, NodeKey], _Line] = {}
+        self._member_sockets: dict[tuple[str, NodeKey], _MemberSocket] = {}
         self._by_descriptor: dict[int, tuple[str, NodeKey]] = {}
         self._ports: dict[str, int] = {}
         """The port on which this host's WireGuard listens, by mesh."""
-        self._told: dict[str, m.TcpTunnels] = {}
+        self._reported: dict[str, m.TcpTunnels] = {}
         self._changed = False
         self.dropped = 0
         """packets."""
@@ -74,41 +74,41 @@ class Datagrams:
     def listens(self, mesh: str, port: int) -> None:
         """This host's WireGuard listens on this port for this mesh."""
         self._ports[mesh] = port
-        for (other, _), line in self._lines.items():
+        for (other, _), member_socket in self._member_sockets.items():
             if other == mesh:
-                line.socket.connect((LOCALHOST, port))
+                member_socket.socket.connect((LOCALHOST, port))
 
     def begin(self, mesh: str, members: Collection[NodeKey], now: float) -> None:
         """From now on WireGuard sends its packets for these members, and for no others, over the gossip connection."""
         for key in members:
-            line = self._line(mesh, key, now)
-            if line is not None:
-                line.begun, line.ends_at = True, None
+            member_socket = self._socket_for(mesh, key, now)
+            if member_socket is not None:
+                member_socket.begun, member_socket.ends_at = True, None
                 self._changed = True
-        for (other, key), line in self._lines.items():
-            if other == mesh and line.begun and key not in members:
-                line.begun, line.ends_at = False, now + LINGER
+        for (other, key), member_socket in self._member_sockets.items():
+            if other == mesh and member_socket.begun and key not in members:
+                member_socket.begun, member_socket.ends_at = False, now + LINGER
                 self._changed = True
 
     def stop(self, mesh: str) -> None:
         """This node has left the mesh."""
-        for place in [place for place in self._lines if place[0] == mesh]:
+        for place in [place for place in self._member_sockets if place[0] == mesh]:
             self._close(place)
         self._ports.pop(mesh, None)
-        self._told.pop(mesh, None)
+        self._reported.pop(mesh, None)
 
     def collect(self, now: float) -> None:
         """Pass on the packets that WireGuard has sent."""
         for descriptor, _ in self._epoll.poll(0):
             mesh, key = self._by_descriptor[descriptor]
-            line = self._lines[mesh, key]
-            packets = _read(line.socket)
+            member_socket = self._member_sockets[mesh, key]
+            packets = _read(member_socket.socket)
             if not packets:
                 continue
-            payload = pack(Word.DATAGRAMS, (_NUMBER.pack(line.window.next_number()), *packets))
-            if line.window.is_open(now) and self._send(mesh, key, payload):
-                line.window.sent(len(payload), now)
-                line.used_at = now
+            payload = pack(Word.DATAGRAMS, (_NUMBER.pack(member_socket.window.next_number()), *packets))
+            if member_socket.window.is_open(now) and self._send(mesh, key, payload):
+                member_socket.window.sent(len(payload), now)
+                member_socket.used_at = now
             else:
                 self.dropped += len(packets)
 
@@ -120,59 +120,62 @@ class Datagrams:
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
         number, *packets = items
         if word is Word.TAKEN:
-            if (mesh, key) in self._lines:
-                self._lines[mesh, key].window.taken(_NUMBER.unpack(number)[0], now)
+            if (mesh, key) in self._member_sockets:
+                self._member_sockets[mesh, key].window.taken(_NUMBER.unpack(number)[0], now)
             return
         self._send(mesh, key, pack(Word.TAKEN, (number,)))
-        line = self._lines.get((mesh, key))
-        if line is None and any(packet.startswith(_HANDSHAKE) for packet in packets):
-            line = self._line(mesh, key, now)
+        member_socket = self._member_sockets.get((mesh, key))
+        if member_socket is None and any(packet.startswith(_HANDSHAKE) for packet in packets):
+            member_socket = self._socket_for(mesh, key, now)
         # After the end, further packets would make WireGuard send to this socket again.
-        if line is None or line.ends_at is not None:
+        if member_socket is None or member_socket.ends_at is not None:
             self.dropped += len(packets)
             return
-        line.used_at = now
+        member_socket.used_at = now
         for packet in packets:
             # While the interface is being made, nothing listens on its port for a moment.
             with suppress(OSError):
-                line.socket.send(packet)
+                member_socket.socket.send(packet)
 
     def changes(self, now: float) -> list[m.TcpTunnels]:
         """Close the sockets whose time has ended. Returns the state of each mesh in which something has changed."""
-        for place in [place for place, line in self._lines.items() if now >= _ends_at(line)]:
+        for place in [place for place, member_socket in self._member_sockets.items() if now >= _ends_at(member_socket)]:
             self._close(place)
         if not self._changed:
             return []
         self._changed = False
         out = []
         for mesh in self._ports:
-            before = self._told.get(mesh, m.TcpTunnels(mesh, 0))
+            before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
             told = m.TcpTunnels(mesh, before.version, self._sockets(mesh, True), self._sockets(mesh, False))
             if told != before:
-                self._told[mesh] = told = m.TcpTunnels(mesh, before.version + 1, told.begun, told.served)
+                self._reported[mesh] = told = m.TcpTunnels(mesh, before.version + 1, told.begun, told.served)
                 out.append(told)
         return out
 
     def next_deadline(self) -> float | None:
-        return min((_ends_at(line) for line in self._lines.values() if not line.begun), default=None)
+        return min(
+            (_ends_at(member_socket) for member_socket in self._member_sockets.values() if not member_socket.begun),
+            default=None,
+        )
 
     def close(self) -> None:
-        for place in list(self._lines):
+        for place in list(self._member_sockets):
             self._close(place)
         self._epoll.close()
 
     def _sockets(self, mesh: str, begun: bool) -> Mapping[NodeKey, int]:
         return {
-            key: line.socket.getsockname()[1]
-            for (other, key), line in self._lines.items()
-            if other == mesh and line.begun is begun and line.ends_at is None
+            key: member_socket.socket.getsockname()[1]
+            for (other, key), member_socket in self._member_sockets.items()
+            if other == mesh and member_socket.begun is begun and member_socket.ends_at is None
         }
 
-    def _line(self, mesh: str, key: NodeKey, now: float) -> _Line | None:
+    def _socket_for(self, mesh: str, key: NodeKey, now: float) -> _MemberSocket | None:
         """The socket of this member. It is made if necessary. Returns None if it cannot be made."""
-        if (mesh, key) in self._lines:
-            return self._lines[mesh, key]
-        if mesh not in self._ports or len(self._lines) >= MOST_SERVED:
+        if (mesh, key) in self._member_sockets:
+            return self._member_sockets[mesh, key]
+        if mesh not in self._ports or len(self._member_sockets) >= MOST_SERVED:
             return None
         made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         try:
@@ -184,21 +187,21 @@ class Datagrams:
             return None
         self._epoll.register(made, select.EPOLLIN)
         self._by_descriptor[made.fileno()] = mesh, key
-        line = self._lines[mesh, key] = _Line(made, now)
+        member_socket = self._member_sockets[mesh, key] = _MemberSocket(made, now)
         self._changed = True
-        return line
+        return member_socket
 
     def _close(self, place: tuple[str, NodeKey]) -> None:
-        line = self._lines.pop(place)
+        member_socket = self._member_sockets.pop(place)
         self._changed = True
-        del self._by_descriptor[line.socket.fileno()]
-        line.socket.close()
+        del self._by_descriptor[member_socket.socket.fileno()]
+        member_socket.socket.close()
 
 
-def _ends_at(line: _Line) -> float:
-    if line.ends_at is not None:
-        return line.ends_at
-    return float("inf") if line.begun else line.used_at + SERVED_FOR
+def _ends_at(member_socket: _MemberSocket) -> float:
+    if member_socket.ends_at is not None:
+        return member_socket.ends_at
+    return float("inf") if member_socket.begun else member_socket.used_at + SERVED_FOR
 
 
 def _read(source: socket.socket) -> list[bytes]:

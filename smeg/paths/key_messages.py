@@ -1,6 +1,6 @@
-"""The body of a letter about the preshared key of a tunnel.
+"""The body of a message about the preshared key of a tunnel.
 
-One of the two members leads: it offers new keys, and says when to change keys. Letters contain only the names of keys
+One of the two members leads: it offers new keys, and says when to change keys. Messages contain only the names of keys
 (`key_agreement.name_of`).
 """
 
@@ -37,34 +37,34 @@ class Step(bytes, Enum):
 
 
 SIZES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
-"""bytes of data in a letter. A member that does not agree on keys sends none."""
+"""Bytes of data in a message. A member that does not agree on keys sends none."""
 STATES = (None, Lack.OFF, Lack.UNSUPPORTED)
-"""The values of `Words.lacks`. A letter has the index of one of them."""
+"""The values of `Words.lacks`. A message has the index of one of them."""
 
 
 @dataclass(frozen=True, slots=True)
-class Words:
+class KeyMessage:
     step: Step
     key: bytes = NO_KEY
     """The name of a key."""
-    answers: int = 0
-    """The number of the letter that this one answers. 0 for none."""
-    lacks: Lack | None = None
+    reply_to: int = 0
+    """The number of the message that this one answers. 0 for none."""
+    refusal: Lack | None = None
     """Why the author does not agree on keys. None if it does."""
     data: bytes = b""
 
 
-def pack(words: Words) -> bytes:
-    return _HEAD.pack(words.step.value, STATES.index(words.lacks), words.answers, words.key) + words.data
+def pack(body: KeyMessage) -> bytes:
+    return _HEAD.pack(body.step.value, STATES.index(body.refusal), body.reply_to, body.key) + body.data
 
 
-def read(body: bytes) -> Words:
+def read(body: bytes) -> KeyMessage:
     """The inverse of `pack`. Raises `RemoteError`."""
     try:
         step, state, answers, key = _HEAD.unpack_from(body)
-        words = Words(Step(step), key, answers, STATES[state], body[_HEAD.size :])
+        words = KeyMessage(Step(step), key, answers, STATES[state], body[_HEAD.size :])
     except (struct.error, ValueError, IndexError):
-        raise RemoteError("malformed", "this letter about a preshared key cannot be read") from None
-    if len(words.data) != (SIZES.get(words.step, 0) if words.lacks is None else 0):
-        raise RemoteError("malformed", "this letter about a preshared key has the wrong size")
+        raise RemoteError("malformed", "this message about a preshared key cannot be read") from None
+    if len(words.data) != (SIZES.get(words.step, 0) if words.refusal is None else 0):
+        raise RemoteError("malformed", "this message about a preshared key has the wrong size")
     return words

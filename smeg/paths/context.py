@@ -1,4 +1,4 @@
-"""The state that all parts of the core share: what is known about other members, and how letters reach them."""
+"""The state that all parts of the core share: what is known about other members, and how messages reach them."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.path_size import LEAST
+from smeg.device.path_size import MIN_MTU
+from smeg.device.relays import ClientRelays as ClientTunnels
 from smeg.device.relays import Relays
-from smeg.device.relays import Tunnels as ClientTunnels
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
@@ -17,10 +17,10 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import Handshake
 from smeg.model.members import Members
 from smeg.model.slack import Slack
-from smeg.paths.letters import NOT_ABOUT_PATHS, Kind, Letter, nearby, write
+from smeg.paths.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
 
 
-class Desk:
+class PathContext:
     def __init__(self, mesh: str, own: NodeKey, identity: Secret, wall: Callable[[], int]) -> None:
         self.mesh = mesh
         self.own = own
@@ -36,26 +36,26 @@ class Desk:
         self._down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
-        self.direct: frozenset[NodeKey] = frozenset()
+        self.direct_works: frozenset[NodeKey] = frozenset()
         """Members to which a direct path works that was agreed on."""
-        self.seen: Mapping[bytes, Handshake] = {}
+        self.stats: Mapping[bytes, Handshake] = {}
         """The state of each peer according to WireGuard, by the peer's key."""
         self.detours: Mapping[NodeKey, NodeKey] = {}
         """Peers whose tunnel does not answer → the peer that relays to them."""
-        self.places: tuple[Endpoint, ...] = ()
+        self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
         self.relayed: AbstractSet[NodeKey] = frozenset()
         """Members that are reached through another one by agreement."""
         self.tcp: m.TcpTunnels = m.TcpTunnels(mesh, 0)
         """The members whose packets take the gossip connection."""
-        self.open_again: frozenset[NodeKey] = frozenset()
+        self.udp_restored: frozenset[NodeKey] = frozenset()
         """The members among them that UDP would reach again."""
-        self.narrow: frozenset[NodeKey] = frozenset()
+        self.small_packets_only: frozenset[NodeKey] = frozenset()
         """The members to which only small packets get through."""
-        self.cut_off = False
+        self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
 
-    def hear(self, message: Message) -> None:
+    def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
                 self.members = message.members
@@ -64,13 +64,13 @@ class Desk:
             case m.LivenessChanged():
                 self.dead, self._down, self.without_gossip = message.pruned, message.down, message.silent
             case m.TunnelsSeen():
-                self.silent, self.direct, self.open_again = message.silent, message.shaken, message.open_again
-                self.places = message.places or self.places
-                self.cut_off = message.alone
+                self.silent, self.direct_works, self.udp_restored = message.silent, message.shaken, message.open_again
+                self.own_endpoints = message.places or self.own_endpoints
+                self.udp_blocked = message.alone
             case m.HandshakesSeen():
-                self.seen = message.handshakes
+                self.stats = message.handshakes
             case m.PathsMeasured():
-                self.narrow = frozenset(key for key, path in message.paths.items() if path.size < LEAST)
+                self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.TcpTunnels():
                 self.tcp = message
 
@@ -80,24 +80,28 @@ class Desk:
 
     def reaches(self, key: NodeKey) -> bool:
         """Whether this member is a live peer, and the tunnel between it and this node answers."""
-        return self.is_peer(key) and (self.serves(key) or not self.is_lost(key))
+        return self.is_peer(key) and (self.serves_by_tcp(key) or not self.is_unreachable(key))
 
-    def serves(self, key: NodeKey) -> bool:
+    def serves_by_tcp(self, key: NodeKey) -> bool:
         """Whether a member has begun to send by TCP, and WireGuard here sends to it the same way. The socket for it
         stays open for longer than that, so the socket alone does not show it."""
         port, member = self.tcp.served.get(key), self.members.get(key)
-        seen = self.seen.get(member.standing.wireguard) if port is not None and member is not None else None
+        seen = self.stats.get(member.standing.wireguard) if port is not None and member is not None else None
         return seen is not None and seen.endpoint == Endpoint(LOCALHOST, port or 0)
 
-    def is_lost(self, key: NodeKey) -> bool:
+    def is_unreachable(self, key: NodeKey) -> bool:
         """Whether the tunnel with a peer does not answer, or would not if it were used."""
-        return key in self.silent or (self.cut_off and key not in self.tcp.begun)
+        return key in self.silent or (self.udp_blocked and key not in self.tcp.begun)
 
-    def lost(self) -> AbstractSet[NodeKey]:
-        """All peers for which `is_lost` is true."""
-        return {key for key in self.members.rings.peers if self.is_lost(key)} if self.cut_off else self.silent.keys()
+    def unreachable_peers(self) -> AbstractSet[NodeKey]:
+        """All peers for which `is_unreachable` is true."""
+        return (
+            {key for key in self.members.rings.peers if self.is_unreachable(key)}
+            if self.udp_blocked
+            else self.silent.keys()
+        )
 
-    def client_tunnels(self, key: NodeKey) -> ClientTunnels | None:
+    def client_relays(self, key: NodeKey) -> ClientTunnels | None:
         """The tunnels that every node derives for a client. None for a peer, and while no peer is alive."""
         member = self.members.get(key)
         return self.relays.of(member) if member is not None and member.role is Role.CLIENT else None
@@ -106,69 +110,72 @@ class Desk:
     def relays(self) -> Relays:
         return Relays(self.members, self.dead, self._down)
 
-    def is_read(self, key: NodeKey) -> bool:
+    def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets between this node and a member."""
-        return self.relays.read(self.own) or self.relays.read(key)
+        return self.relays.is_decrypted(self.own) or self.relays.is_decrypted(key)
 
     @property
-    def is_stranded(self) -> bool:
+    def has_no_relay(self) -> bool:
         """Whether this node is a client and no peer is alive."""
         own = self.members.get(self.own)
-        return own is not None and own.role is Role.CLIENT and self.client_tunnels(self.own) is None
+        return own is not None and own.role is Role.CLIENT and self.client_relays(self.own) is None
 
-    def is_neighbour(self, key: NodeKey) -> bool:
+    def is_on_same_lan(self, key: NodeKey) -> bool:
         """Whether a member seems to be in a network of this node, and accepts connections there."""
         member = self.members.get(key)
-        return member is not None and bool(nearby(member.record.gossip, self.places))
+        return member is not None and bool(nearby(member.record.gossip, self.own_endpoints))
 
-    def toward(self, letter: Letter) -> list[NodeKey]:
-        """The members to which this node gives a letter.
+    def next_hops(self, message: PathMessage) -> list[NodeKey]:
+        """The members to which this node gives a message.
 
         - A client gives it to its own relay, which sees where the client's packets come from. If the addressee is in
           the same network, the client also gives it to the addressee itself.
-        - A peer gives a letter for another peer to that peer, or to the relay between the two.
-        - A peer gives a letter for a client to all peers to which the client may be connected.
+        - A peer gives a message for another peer to that peer, or to the relay between the two.
+        - A peer gives a message for a client to all peers to which the client may be connected.
         """
-        mine, theirs, key = self.client_tunnels(self.own), self.client_tunnels(letter.to), letter.to
-        if mine is not None or self.is_stranded:
+        own_relays, their_relays, key = self.client_relays(self.own), self.client_relays(message.to), message.to
+        if own_relays is not None or self.has_no_relay:
             # A member in the same network hears it at once, and even while no relay answers.
-            return [*([mine.relay] if mine is not None else ()), *([key] if self.is_neighbour(key) else ())]
+            return [
+                *([own_relays.relay] if own_relays is not None else ()),
+                *([key] if self.is_on_same_lan(key) else ()),
+            ]
         if key not in self.members or key in self.dead:
             return []
-        if theirs is None:
+        if their_relays is None:
             return [self.detours.get(key, key)]
-        near = {theirs.relay, *self.members.rings.upstream(key, self.dead)}
-        first = letter.author == self.own or (letter.hops == 0 and not self.members.rings.is_peer(letter.author))
+        near = {their_relays.relay, *self.members.rings.upstream(key, self.dead)}
+        first = message.author == self.own or (message.hops == 0 and not self.members.rings.is_peer(message.author))
         if self.own in near and not first:
-            # The other peers near the client have got the letter, too.
+            # The other peers near the client have got the message, too.
             return [key]
         return [key if peer == self.own else self.detours.get(peer, peer) for peer in sorted(near)]
 
-    def lacks_place(self, letter: Letter) -> bool:
-        """Whether to wait before passing on this letter. That is so if this node is the first to pass it on, does not
+    def awaits_endpoint(self, message: PathMessage) -> bool:
+        """Whether to wait before passing on this message. That is so if this node is the first to pass it on, does not
         know yet where its author's packets come from, and should know soon."""
-        author = self.members[letter.author]
-        seen = self.seen.get(author.standing.wireguard)
-        if letter.kind in NOT_ABOUT_PATHS or letter.hops:
+        author = self.members[message.author]
+        seen = self.stats.get(author.standing.wireguard)
+        if message.kind in NOT_ABOUT_PATHS or message.hops:
             return False
         if author.role is not Role.CLIENT:
             # The member may have begun to send by TCP just now.
             return author.key in self.tcp.served and not self.reaches(author.key)
         return seen is None or seen.endpoint is None
 
-    def letter(self, kind: Kind, to: NodeKey, body: bytes = b"") -> Letter:
-        """A new letter with the next number."""
+    def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
+        """A new message with the next number."""
         self._number = max(self._number + 1, self._wall() * 1000)
-        return Letter(kind, self.own, to, self._number, () if body else self.places, body=body)
+        return PathMessage(kind, self.own, to, self._number, () if body else self.own_endpoints, body=body)
 
-    def agree(self, letter: Letter) -> Letter:
-        """The letter that agrees to what another member has asked for."""
-        return Letter(Kind.AGREED, self.own, letter.author, letter.number, self.places)
+    def agreement(self, message: PathMessage) -> PathMessage:
+        """The message that agrees to what another member has asked for."""
+        return PathMessage(Kind.AGREED, self.own, message.author, message.number, self.own_endpoints)
 
-    def send(self, by: NodeKey, letter: Letter) -> Message:
-        return m.SendMember(self.mesh, m.Channel.PATHS, by, write(self.mesh, letter, self._identity))
+    def send(self, by: NodeKey, message: PathMessage) -> Message:
+        return m.SendMember(self.mesh, m.Channel.PATHS, by, write(self.mesh, message, self._identity))
 
-    def send_derived(self, letter: Letter) -> list[Message]:
-        """Send a letter by the path that every node derives. That path works whatever happens to the tunnel between the
-        two."""
-        return [self.send(by, letter) for by in self.toward(letter)]
+    def send_via_relays(self, message: PathMessage) -> list[Message]:
+        """Send a message by the path that every node derives. That path works whatever happens to the tunnel between
+        the two."""
+        return [self.send(by, message) for by in self.next_hops(message)]

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.udp_tests import ANSWER
+from smeg.device.udp_tests import ANSWER_TIMEOUT
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
@@ -86,7 +86,7 @@ class Mesh:
         since = min((silence.since for silence in silent.values()), default=0.0)
         # A node that has just started knows at once that it is alone. Others know it when nobody has answered them for
         # a while.
-        alone = own in self.blocked - self.hearing and (not since or self.now >= since + ANSWER)
+        alone = own in self.blocked - self.hearing and (not since or self.now >= since + ANSWER_TIMEOUT)
         version = next(self._order)
         self._tell(own, m.TcpTunnels(MESH.id, version, begun, served))
         self._tell(own, m.TunnelsSeen(MESH.id, version, silent, open_again=again, alone=alone))
@@ -96,10 +96,10 @@ class Mesh:
         while True:
             timers = [(at, key) for key, core in self.cores.items() if (at := core.next_deadline()) is not None]
             timer = min(timers, default=(end, self.keys[0]))
-            letter = self._agenda[0][0] if self._agenda else end
-            if min(timer[0], letter) >= end:
+            message = self._agenda[0][0] if self._agenda else end
+            if min(timer[0], message) >= end:
                 break
-            if letter <= timer[0]:
+            if message <= timer[0]:
                 self.now, _, key, message = heapq.heappop(self._agenda)
                 self._tell(key, message)
             else:

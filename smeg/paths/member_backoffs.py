@@ -8,7 +8,7 @@ from smeg.backoff import Backoff
 from smeg.documents.keys import NodeKey
 
 
-class Pauses:
+class MemberBackoffs:
     """`first` and `longest` are the limits of a pause in seconds. It doubles each time."""
 
     def __init__(self, first: float, longest: float) -> None:

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.device import Handshake
 from smeg.paths.core import Paths
-from smeg.paths.dialling import DOUBTED_FOR, IDLE
+from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_DEAD
 from tests.builders import WALL, Desk, MadeMesh, grant
 
 MESH = MadeMesh("home")
@@ -37,7 +37,7 @@ class Mesh:
         self.now = 0.0
         self.gone: frozenset[NodeKey] = frozenset()
         self.passable = passable
-        self.letters = 0
+        self.messages = 0
         self._order = count()
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
         self.told = {key: m.PathsChanged(MESH.id, 0) for key in NODES}
@@ -95,9 +95,9 @@ class Mesh:
         for out in messages:
             match out:
                 case m.SendMember(mesh, channel, to, payload):
-                    self.letters += 1
-                    letter = m.Received(mesh, channel, key, b"", payload)
-                    heapq.heappush(self._agenda, (self.now + 0.02, next(self._order), to, letter))
+                    self.messages += 1
+                    message = m.Received(mesh, channel, key, b"", payload)
+                    heapq.heappush(self._agenda, (self.now + 0.02, next(self._order), to, message))
                 case m.HandshakesAsked():
                     heapq.heappush(self._agenda, (self.now + 0.2, next(self._order), key, self.seen))
                 case m.PathsChanged():
@@ -143,10 +143,10 @@ def test_two_clients_that_talk_come_to_a_tunnel_of_their_own_and_leave_it_when_t
     mesh = Mesh()
     mesh.talk(3.0, both)
     assert mesh.hops() == (TWO, ONE)
-    before = mesh.letters
+    before = mesh.messages
     mesh.talk(60.0)
-    assert mesh.letters == before
-    mesh.rest(IDLE + 5.0)
+    assert mesh.messages == before
+    mesh.rest(IDLE_TIMEOUT + 5.0)
     assert mesh.hops() == (None, None)
     assert not any(told.dialled for told in mesh.told.values())
 
@@ -166,13 +166,13 @@ def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
     mesh = Mesh()
     mesh.talk(3.0)
     mesh.tell(ONE, m.LivenessChanged(MESH.id, 1, 0, None, frozenset({TWO})))
-    mesh.rest(DOUBTED_FOR / 2)
+    mesh.rest(KEEP_WHILE_DEAD / 2)
     assert mesh.hops() == (TWO, ONE)
     mesh.tell(ONE, m.LivenessChanged(MESH.id, 2, 0, None, frozenset()))
-    mesh.rest(2 * DOUBTED_FOR)
+    mesh.rest(2 * KEEP_WHILE_DEAD)
     assert mesh.hops() == (TWO, ONE)
     mesh.lose(TWO)
-    mesh.rest(DOUBTED_FOR + 1.0)
+    mesh.rest(KEEP_WHILE_DEAD + 1.0)
     assert mesh.told[ONE].hops == {}
 
 
@@ -196,7 +196,7 @@ def test_a_restart_costs_no_tunnel(own: NodeKey, other: NodeKey) -> None:
     assert mesh.hops() == (TWO, ONE)
     mesh.talk(60.0)
     assert mesh.hops() == (TWO, ONE)
-    mesh.rest(IDLE + 5.0)
+    mesh.rest(IDLE_TIMEOUT + 5.0)
     assert mesh.hops() == (None, None)
 
 
@@ -231,4 +231,4 @@ def test_nats_that_let_nothing_through_are_tried_ever_more_seldom() -> None:
     mesh = Mesh(passable=False)
     mesh.talk(3600.0)
     assert mesh.hops() == (None, None)
-    assert mesh.letters < 120
+    assert mesh.messages < 120

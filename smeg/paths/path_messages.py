@@ -1,0 +1,158 @@
+"""The messages that two members send each other about the path between them.
+
+A message is signed by its author and addressed to one member. A member that passes it on may add where the author's
+WireGuard packets come from. In this way the addressee learns the outer address and port of an author behind a NAT.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from enum import Enum
+
+from smeg.documents.endpoints import Endpoint, parse_endpoint
+from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, sign, verify
+from smeg.errors import RemoteError
+from smeg.wire import Word, pack, unpack
+
+MAX_ENDPOINTS = 8
+"""endpoints in a message."""
+MAX_HOPS = 3
+"""members that may pass a message on: the relay of its author, the relay of its addressee, and a relay between these
+two."""
+_DOMAIN = b"smegmesh/1/path\0"
+_NUMBER = struct.Struct(">Q")
+
+
+class Kind(bytes, Enum):
+    RELAY = b"r"
+    """Asks that packets between the two go through the member that brings this message."""
+    DIRECT = b"d"
+    """Asks that they take the tunnel between the two, which has shaken hands."""
+    DIAL = b"p"
+    """Asks for a tunnel. The author may be reached at the endpoints in the message, and sends to those of the
+    addressee."""
+    DERIVED = b"x"
+    """Asks that packets take the path that every node derives, because the tunnel between the two ends."""
+    AVOID = b"a"
+    """Asks a client to choose another relay, because packets between the two do not get through by way of the present
+    one. This message gets no answer."""
+    TCP = b"t"
+    """Asks the addressee to take the author's packets from the gossip connection, and to answer over it, because UDP
+    does not get through."""
+    EVICTED = b"e"
+    """Asks for an answer once the addressee has no tunnel to an evicted node any more. The number of the message is the
+    first 8 bytes of that node's WireGuard key."""
+    GONE = b"g"
+    """The answer to `EVICTED`, with the same number."""
+    AGREED = b"y"
+    """The answer to one of the messages about paths: what it asked for is done."""
+    KEY = b"k"
+    """About the preshared key of the tunnel between the two (see `key_messages.py`)."""
+
+
+NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY})
+"""Messages that can be passed on without knowing where their author's packets come from."""
+
+
+@dataclass(frozen=True, slots=True)
+class PathMessage:
+    kind: Kind
+    author: NodeKey
+    to: NodeKey
+    number: int
+    """Later messages of an author have higher numbers. An `AGREED` has the number of the message that it answers."""
+    endpoints: tuple[Endpoint, ...] = ()
+    """The endpoints at which the author's WireGuard may be reached, as the author says."""
+    observed: tuple[Endpoint, ...] = ()
+    """The endpoints from which its packets came, as the members say that passed the message on."""
+    hops: int = 0
+    """How many members have passed it on."""
+    body: bytes = b""
+    """Data that only some kinds have. Nodes of older versions drop a message that has a body."""
+
+    def forwarded(self, seen: Endpoint | None) -> PathMessage:
+        """The message as the next member gets it. Raises `RemoteError` if it was passed on too often."""
+        if self.hops >= MAX_HOPS:
+            raise RemoteError("path-too-long", "the message was passed on too often")
+        found = (*self.observed, seen) if seen is not None and len(self.observed) < MAX_ENDPOINTS else self.observed
+        return replace(self, observed=found, hops=self.hops + 1)
+
+
+def _signed(mesh: str, message: PathMessage) -> bytes:
+    endpoints = " ".join(map(str, message.endpoints)).encode()
+    parts = (mesh.encode(), message.kind.value, message.author, message.to, _NUMBER.pack(message.number), endpoints)
+    return _DOMAIN + b"\0".join((*parts, message.body) if message.body else parts)
+
+
+def write(mesh: str, message: PathMessage, seed: Secret) -> bytes:
+    """The payload of a message, signed."""
+    return _payload(message, sign(seed, _signed(mesh, message)))
+
+
+def forward(message: PathMessage, payload: bytes) -> bytes:
+    """The payload of a message that is passed on, with the author's original signature."""
+    return _payload(message, unpack(payload)[1][-1])
+
+
+def _payload(message: PathMessage, signature: bytes) -> bytes:
+    texts = (" ".join(map(str, endpoints)).encode() for endpoints in (message.endpoints, message.observed))
+    head = (message.kind.value, message.author, message.to, _NUMBER.pack(message.number))
+    body = (message.body,) if message.body else ()
+    return pack(Word.LETTER, (*head, *texts, bytes([message.hops]), *body, signature))
+
+
+def read(mesh: str, payload: bytes) -> PathMessage:
+    """The message in a payload. Checks the signature. Raises `RemoteError`."""
+    word, items = unpack(payload)
+    if word is not Word.LETTER or len(items) not in (8, 9):
+        raise RemoteError("malformed", "this is not a message about a path")
+    kind, author, to, number, endpoints, seen, hops, *body, signature = items
+    sizes = len(author), len(to), len(number), len(hops), len(signature)
+    if sizes != (KEY_BYTES, KEY_BYTES, _NUMBER.size, 1, SIGNATURE_BYTES):
+        raise RemoteError("malformed", "the parts of the message have the wrong sizes")
+    try:
+        what = Kind(kind)
+    except ValueError:
+        raise RemoteError("malformed", f"the message has the unknown kind {kind!r}") from None
+    message = PathMessage(
+        what,
+        NodeKey(author),
+        NodeKey(to),
+        _NUMBER.unpack(number)[0],
+        _endpoints(endpoints),
+        _endpoints(seen),
+        hops[0],
+        *body,
+    )
+    if message.hops > MAX_HOPS or not verify(author, signature, _signed(mesh, message)):
+        raise RemoteError("forged-letter", "the message is not signed by its author")
+    return message
+
+
+def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
+    body = text.decode("ascii", "replace").split(" ") if text else []
+    if len(body) > MAX_ENDPOINTS:
+        raise RemoteError("malformed", f"the message names more than {MAX_ENDPOINTS} endpoints")
+    return tuple(parse_endpoint(word) for word in body)
+
+
+def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+    """The endpoints at which to look for the author of a message, the most promising first. Those are its own addresses
+    if they seem to be in a network of this node, and otherwise the addresses from which its packets were seen to
+    come."""
+    return tuple(dict.fromkeys((*nearby(message.endpoints, own), *message.observed, *message.endpoints)))
+
+
+def nearby(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
+    """The endpoints that seem to be in a network of this node."""
+    near = {_network(endpoint) for endpoint in own}
+    return [endpoint for endpoint in endpoints if _network(endpoint) in near]
+
+
+def _network(endpoint: Endpoint) -> str:
+    """The first three parts of an address. They distinguish the networks of homes and offices well enough for an
+    attempt."""
+    between = ":" if ":" in endpoint.host else "."
+    return between.join(endpoint.host.split(between)[:3])

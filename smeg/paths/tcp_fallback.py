@@ -1,0 +1,180 @@
+"""If UDP does not get through, the packets of a tunnel take the gossip connection, which is TCP.
+
+That is slow, so it is done only if nothing else is left: no member answers this node by UDP, no relay to a peer was
+found for a long time, or only small packets get through to it. This node asks some peers. The first one that agrees
+gets the tunnel, and relays to the others. A peer that is asked only has to agree, because WireGuard answers to wherever
+packets come from.
+"""
+
+from __future__ import annotations
+
+from random import Random
+
+from smeg.core import Message
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.paths.context import PathContext
+from smeg.paths.member_backoffs import MemberBackoffs
+from smeg.paths.path_messages import Kind, PathMessage
+from smeg.schedule import Schedule
+
+TCP_SINCE = 3
+"""The lowest version of gossip with which a node accepts such packets (see `wire.VERSION`)."""
+PATIENCE, LONGEST_PATIENCE = 5.0, 60.0
+"""Seconds for which a single peer has to be unreachable while others answer, and the upper limit of this time. Usually
+another peer relays by then."""
+JITTER_PER_PEER = 0.05
+"""Seconds for each peer of the mesh. Each node waits for a random additional time of up to this sum. So if a peer has
+no WireGuard at all, not all nodes ask it at once."""
+PEERS_ASKED = 4
+"""peers that are asked at a time."""
+REQUEST_TIMEOUT = 2.0
+"""Seconds that they have to agree. The connection may have to be made first."""
+HANDSHAKE_TIMEOUT = 8.0
+"""Seconds that a tunnel has to shake hands, or to answer again after it fell silent."""
+NEXT_TUNNEL_AFTER = 5.0
+"""Seconds between two such tunnels, because the first may lead to all other members."""
+PAUSE, LONGEST_PAUSE = 5.0, 600.0
+"""Seconds before a peer is asked again after a failure, and the upper limit of this time. It doubles each time."""
+SMALL = b"small"
+"""The body of a message that asks for such a tunnel because only small packets get through. Older nodes expect none."""
+MAX_TCP_TUNNELS = 16
+"""such tunnels that one node begins."""
+
+
+class TcpFallback:
+    def __init__(self, context: PathContext, random: Random) -> None:
+        self._context = context
+        self._random = random
+        self._begun: dict[NodeKey, float | None] = {}
+        """The tunnels over TCP that this node began, and when each is given up. None while it answers."""
+        self._requests: dict[NodeKey, int] = {}
+        """The peers that were asked, and the number of the message to each."""
+        self._small_packets_only: set[NodeKey] = set()
+        """The members to which only small packets got through when the last such tunnel with them began."""
+        self._next_at = 0.0
+        """No other peer is asked before this time."""
+        self._patience: dict[NodeKey, float] = {}
+        self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
+
+    def begun(self) -> frozenset[NodeKey]:
+        return frozenset(self._begun)
+
+    def small_packets_only(self) -> frozenset[NodeKey]:
+        """The members with such a tunnel because only small packets get through by UDP."""
+        return frozenset(self._small_packets_only & {*self._begun, *self._context.tcp.served})
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
+        context, now = self._context, schedule.now
+        needed = self._needed()
+        for key, fails_at in list(self._begun.items()):
+            if key not in needed or key in context.udp_restored:
+                del self._begun[key]
+            elif key not in context.silent:
+                self._begun[key] = None
+                self._pauses.succeeded(key)
+            elif fails_at is None:
+                self._begun[key] = now + HANDSHAKE_TIMEOUT
+                schedule.wake_at(self._begun[key])
+            elif schedule.is_due(fails_at):
+                del self._begun[key]
+                self._pauses.failed(key, now)
+        lacking = self._candidates() if len(self._begun) < MAX_TCP_TUNNELS else []
+        if now < self._next_at:
+            if lacking:
+                schedule.wake_at(self._next_at)
+            return []
+        for key in self._requests:
+            self._pauses.failed(key, now)
+        self._requests.clear()
+        due = [key for key in lacking if schedule.is_due(self._asks_at(key))]
+        if not due:
+            return []
+        self._next_at = now + REQUEST_TIMEOUT + context.slack.least
+        # The peers that are not reached through the first tunnel may need TCP themselves. All such nodes ask the lowest
+        # of them, and so meet there.
+        one_is_enough = self._begun and not self._is_client()
+        chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
+        messages = [
+            context.new_message(Kind.TCP, key, b"" if key in context.silent or context.is_decrypted(key) else SMALL)
+            for key in chosen
+        ]
+        self._requests = {message.to: message.number for message in messages}
+        return [context.send(message.to, message) for message in messages]
+
+    def handle_request(self, message: PathMessage, sender: NodeKey) -> list[Message]:
+        """Another node asks for its packets to this one to take the gossip connection."""
+        key = message.author
+        if sender != key or (key in self._requests and self._context.own < key):
+            # Both ends ask at once. The request of the lower key counts.
+            return []
+        self._begun.pop(key, None)
+        self._requests.pop(key, None)
+        self._set_reason(key, message.body == SMALL)
+        return [self._context.send(key, self._context.agreement(message))]
+
+    def _set_reason(self, key: NodeKey, narrow: bool) -> None:
+        """Remember why the tunnel with this member takes the gossip connection."""
+        self._small_packets_only -= {key}
+        self._small_packets_only |= {key} if narrow else set()
+
+    def handle_agreement(self, message: PathMessage, now: float) -> None:
+        """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
+        key = message.author
+        if self._requests.get(key) != message.number or not self._udp_fails(key):
+            return
+        self._begun[key] = now + HANDSHAKE_TIMEOUT
+        self._set_reason(key, key not in self._context.silent)
+        if self._is_client():
+            del self._requests[key]
+        else:
+            self._requests.clear()
+            self._next_at = now + NEXT_TUNNEL_AFTER
+
+    def _is_client(self) -> bool:
+        """Whether this node is a client with tunnels. It needs each of them, because the other members send to it
+        through one of them."""
+        return self._context.client_relays(self._context.own) is not None
+
+    def _needed(self) -> frozenset[NodeKey]:
+        """The members with which this node should have a tunnel."""
+        context = self._context
+        own_relays = context.client_relays(context.own)
+        if own_relays is not None:
+            return own_relays.all()
+        own = context.members.get(context.own)
+        if own is None or own.role is Role.CLIENT:
+            return frozenset()
+        return frozenset(
+            key for key in {*context.silent, *context.small_packets_only, *self._begun} if context.is_peer(key)
+        )
+
+    def _udp_fails(self, key: NodeKey) -> bool:
+        """Whether the tunnel with this member does not answer, or only small packets get through."""
+        return key in self._context.silent or (
+            key in self._context.small_packets_only and not self._context.serves_by_tcp(key)
+        )
+
+    def _candidates(self) -> list[NodeKey]:
+        """The members with which this node should begin such a tunnel, if no other member relays to them."""
+        context = self._context
+        if not context.silent and not context.small_packets_only:
+            return []
+        return [
+            key
+            for key in sorted(self._needed())
+            if self._udp_fails(key)
+            and key not in self._begun
+            and key not in context.relayed
+            and context.members[key].record.protocol >= TCP_SINCE
+        ]
+
+    def _asks_at(self, key: NodeKey) -> float:
+        """The time from which a tunnel over TCP may be asked for."""
+        rests_until = self._pauses.until(key)
+        if self._context.udp_blocked or key not in self._context.silent:
+            return rests_until
+        most = min(PATIENCE + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_PATIENCE)
+        patience = self._patience.setdefault(key, self._random.uniform(PATIENCE, most))
+        return max(rests_until, self._context.silent[key].since + patience)
