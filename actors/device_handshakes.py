@@ -63,12 +63,16 @@ class HandshakeStarter:
             return
         stats = self._interface.handshakes() or {}
         rerouted = unknown_to_relays(target.view.members, before, target.relayed, stats)
-        direct = target.wireguard_keys(before.keys() - target.relayed.keys()).values()
+        direct = target.wireguard_keys(before.keys() - target.relayed.keys())
         self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.open}
-        # These tunnels have just tried a handshake through the relay, so WireGuard would wait before the next one.
-        self._moved |= {key for key in direct if key in stats and stats[key].sent and not has_session(stats[key])}
+        for member, key in direct.items():
+            # If the relay has died, the other end may have given up the session. If there is none, a handshake through
+            # the relay was lost, and WireGuard would wait before the next one.
+            relay_died = target.is_client() and before[member] in target.view.pruned
+            if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
+                self._moved.add(key)
         self._interface.drop((*rerouted, *self._moved))
-        self._trials.forget((*rerouted, *direct))
+        self._trials.forget((*rerouted, *direct.values()))
 
     def added(self, keys: Iterable[bytes], wait: float, now: float) -> list[bytes]:
         """A plan has added these peers. Returns the peers with which WireGuard has started a handshake by itself."""

@@ -22,8 +22,9 @@ FIRST_TIMEOUT = 2.0
 times below are for a fast line. On a slow line `slack` is added."""
 ATTEMPT_TIMEOUT = 1.0
 """Seconds that every further endpoint has to answer."""
-RELAYED_RETRIES = 5
-"""handshakes through a relay that follow each other without a pause."""
+RELAYED_RETRIES, RETRY_INTERVALS = 6, (0.75, 1.0)
+"""Handshakes through a relay before the first pause, and the seconds between them at the ends with the lower and the
+higher key. These differ, so that handshakes do not cross again and again."""
 WAKE_DELAY = 0.2
 """Seconds from the first packet until the actor reads WireGuard's state."""
 STAGGER = 0.5
@@ -78,11 +79,8 @@ class Trial:
         """Repeat the handshake through a relay. It may have been lost because the relays did not agree on the path."""
         self._attempt(now)
         self.retries += 1
-        self.at = (
-            now
-            + STAGGER * self.has_higher_key
-            + (ATTEMPT_TIMEOUT if self.retries < RELAYED_RETRIES else self.pauses.failed(now))
-        )
+        soon = self.retries < RELAYED_RETRIES
+        self.at = now + (RETRY_INTERVALS[self.has_higher_key] if soon else self.pauses.failed(now))
 
     def choose(self, candidates: Iterable[Endpoint], now: float) -> Endpoint | None:
         """The next endpoint to try. None if all have been tried recently."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from itertools import pairwise
 from math import inf
 
 from hypothesis import given
@@ -145,9 +146,10 @@ def retries_through_a_relay(own: bytes) -> list[float]:
 
 def test_a_lost_handshake_through_a_relay_is_soon_repeated_by_the_two_ends_at_different_times() -> None:
     lower, higher = retries_through_a_relay(OWN), retries_through_a_relay(b"c" * 32)
-    assert lower[:3] == [1.0, 2.0, 3.0]
-    assert lower[0] < higher[0] < lower[1]
-    assert len(lower) < 10, "then the pauses grow"
+    assert lower[0] == 1.0
+    assert max(b - a for times in (lower, higher) for a, b in pairwise(times[:5])) <= 1.0
+    assert len({*lower[:4]} & {*higher[:4]}) <= 1
+    assert len(lower) < 12, "then the pauses grow"
 
 
 def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
