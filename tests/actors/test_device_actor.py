@@ -116,7 +116,7 @@ def test_for_clients_packets_are_forwarded_only_while_relays_have_to_decrypt_the
     assert warnings(bench) == []
 
 
-def test_what_may_not_be_turned_on_is_a_problem_until_somebody_does() -> None:
+def test_forwarding_that_may_not_be_turned_on_is_a_problem_until_it_is_on() -> None:
     bench = Bench(FEW, settings=beyond(Mode.NONE))
     assert bench.warned == [["no-forwarding"]]
     bench.device.forwards = Forwarding(host=True, interface=False)
@@ -125,7 +125,7 @@ def test_what_may_not_be_turned_on_is_a_problem_until_somebody_does() -> None:
     assert bench.device.turned_on == []
 
 
-def test_what_somebody_turned_off_is_on_again_after_the_next_look() -> None:
+def test_forwarding_that_was_turned_off_is_on_again_after_the_next_check() -> None:
     bench = Bench(FEW, settings=beyond(Mode.HOST))
     assert bench.warned == [[]]
     bench.device.forwards = Forwarding(host=False, interface=False)
@@ -136,7 +136,7 @@ def test_what_somebody_turned_off_is_on_again_after_the_next_look() -> None:
 # Differences that the actor finds when it reads the interface.
 
 
-def test_what_somebody_else_took_from_the_device_is_back_after_the_next_look() -> None:
+def test_changes_by_other_programs_are_undone_at_the_next_check() -> None:
     bench = Bench(FEW)
     before = bench.device.read()
     robbed = next(iter(before.peers))
@@ -177,7 +177,7 @@ def test_a_client_that_is_connected_with_again_sends_something_over_every_open_t
     assert bench.device.read().peers == roamed
 
 
-def test_a_client_finds_out_whether_who_is_back_still_has_the_keys_of_their_tunnel() -> None:
+def test_a_client_pings_a_member_that_is_back_to_test_their_session() -> None:
     """After a restart, the other member has lost the session. It cannot start a handshake, because it does not know the
     endpoint of a client behind NAT. So the client sends it an echo request."""
     bench = Bench(4, client=True)
@@ -206,7 +206,7 @@ def test_a_name_is_looked_up_again_at_every_look() -> None:
     assert bench.places() == {THERE}
 
 
-def test_a_device_that_cannot_be_read_is_told_and_tried_again_until_it_can() -> None:
+def test_an_unreadable_interface_is_reported_and_retried() -> None:
     bench = Bench(FEW)
     bench.device.broken = True
     bench.run(CHECK_INTERVAL + 2 * RETRY_AFTER)
@@ -244,7 +244,7 @@ def leads_beyond(bench: Bench) -> bool:
     return state.unmarked_routes == (BEYOND,) and any(BEYOND in peer.allowed_ips for peer in state.peers.values())
 
 
-def test_what_an_earlier_daemon_left_stands_until_routes_and_devices_are_known() -> None:
+def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_known() -> None:
     bench = begun_again()
     assert bench.device.planned == []
     assert leads_beyond(bench)
@@ -258,7 +258,7 @@ def test_what_an_earlier_daemon_left_stands_until_routes_and_devices_are_known()
     assert bench.device.read().addresses
 
 
-def test_what_leads_nowhere_by_now_goes_once_that_is_known() -> None:
+def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_known() -> None:
     bench = begun_again()
     bench.hear(m.StaticsServed(HOME.id, 1, ()))
     bench.hear(m.RoutesChanged(HOME.id, 1, ()))
@@ -267,7 +267,7 @@ def test_what_leads_nowhere_by_now_goes_once_that_is_known() -> None:
     assert not leads_beyond(bench)
 
 
-def test_what_an_earlier_daemon_left_does_not_stand_for_ever() -> None:
+def test_an_adopted_interface_is_planned_after_a_timeout() -> None:
     bench = begun_again()
     bench.run(KEEP_ADOPTED)
     assert bench.device.read().unmarked_routes == ()
@@ -283,7 +283,7 @@ class LeftAsItShouldBe(Bench):
         return opened
 
 
-def test_a_device_on_which_nothing_is_to_be_changed_is_told_of_all_the_same() -> None:
+def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench = LeftAsItShouldBe(2, runs=0.0)
     bench.hear(m.StaticsServed(HOME.id, 1, ()))
     bench.hear(m.RoutesChanged(HOME.id, 1, ()))

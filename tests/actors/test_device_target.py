@@ -40,7 +40,7 @@ def chosen(made: Target) -> Endpoint | None:
     return state.peers[OTHER.wireguard_key].endpoint
 
 
-def test_what_a_trial_has_found_is_tried_first_after_a_reboot() -> None:
+def test_an_endpoint_found_by_a_trial_is_tried_first_after_a_reboot() -> None:
     before = target()
     assert chosen(before) == DEAD
     trial = Trial(0.0, 0.0, tried={DEAD: 0.0})

@@ -77,7 +77,7 @@ def home() -> Iterator[Home]:
         yield Home(world)
 
 
-def test_those_behind_the_router_become_clients_and_go_on_talking(home: Home) -> None:
+def test_hosts_behind_the_router_become_clients_and_go_on_talking(home: Home) -> None:
     nodes = [home.server, *home.inner]
     wait_for("all agree", lambda: all(home.roles(node) == ["peer", *["client"] * 3] for node in nodes), 60)
     for ping in home.pings:
@@ -117,7 +117,7 @@ def test_one_of_them_invites_others_in_its_network(home: Home) -> None:
     assert two.ask("invite", MESH, "--code")["code"].endswith(f"@{home.inner_address(two)}")
 
 
-def test_who_leads_to_other_meshes_is_a_peer(home: Home) -> None:
+def test_a_host_that_leads_to_other_meshes_is_a_peer(home: Home) -> None:
     three = home.inner[2]
     assert home.roles(home.server)[3] == "client"
     file = three.host.folder / "node.yaml"

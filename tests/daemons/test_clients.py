@@ -143,7 +143,7 @@ def test_a_client_that_gets_another_address_of_its_own_is_reached_again_soon(mes
     mesh.until_all_ping(mesh.nodes, 10)
 
 
-def test_a_client_whose_carrier_dies_is_reached_again_soon_at_its_address(mesh: Clients) -> None:
+def test_a_client_whose_relay_dies_is_reached_again_soon_at_its_address(mesh: Clients) -> None:
     client = mesh.clients[0]
     relay = mesh.relay(client)
     address = mesh.addresses[client.name]
@@ -157,7 +157,7 @@ def test_a_client_whose_carrier_dies_is_reached_again_soon_at_its_address(mesh: 
         for node in living
         if node is not client
     )
-    print(f"\nreached again {took:.1f} s after its carrier had died")
+    print(f"\nreached again {took:.1f} s after its relay had died")
     mesh.until_all_ping(living, 10)
     assert client.address(MESH) == address
     wait_for("another peer carries it", lambda: mesh.relay(client) is not relay, 20)

@@ -140,7 +140,7 @@ def test_a_tunnel_has_the_endpoint_of_its_member_and_a_keepalive_or_the_endpoint
 
 @QUICK
 @given(INDEXES, st.frozensets(INDEXES, max_size=5), BEHIND)
-def test_every_prefix_is_one_peers_and_follows_the_address_of_who_has_it(
+def test_each_prefix_belongs_to_one_peer_and_follows_its_members_address(
     own: int, dead: frozenset[int], behind: Behind
 ) -> None:
     known, pruned = older(members(), members()), frozenset(nodes()[index].key for index in dead - {own})
@@ -306,7 +306,7 @@ def test_a_prefix_that_holds_the_address_of_a_member_is_kept_from_the_packets_th
     assert route.prefix in made("host.example").routes
 
 
-def test_who_is_no_member_wants_no_device() -> None:
+def test_a_node_that_is_no_member_has_no_desired_state() -> None:
     stranger = MESH.founder("stranger")
     view = View(MESH.id, stranger.key, members(), frozenset(), (), 1, 1420, 0)
     assert wanted(view, nowhere) is None

@@ -44,7 +44,7 @@ def test_the_interface_shows_what_was_agreed_on_and_nothing_else(drawn: tuple[Vi
     assert left_paths(view, left.peers.values()) == agreed
 
 
-def test_who_has_died_or_moved_to_another_relay_meanwhile_has_not_agreed_on_one() -> None:
+def test_a_dead_or_moved_member_is_not_taken_for_an_agreed_path() -> None:
     for own in peers():
         before = wanted(view_of(own), first_place)
         assert before is not None

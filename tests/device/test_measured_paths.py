@@ -84,7 +84,7 @@ def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when
     assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
 
 
-def test_who_answers_nothing_gets_packets_of_any_size_and_nothing_is_said_of_the_path() -> None:
+def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> None:
     link = Link(0)
     link.play(120)
     assert link.size == MTU
@@ -125,7 +125,7 @@ def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_
     assert (link.size, link.paths.next_deadline()) == (MTU, inf)
 
 
-def test_of_many_members_those_are_measured_that_came_first() -> None:
+def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
     keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MOST)]
     paths.used(keys, MTU, 0.0)
@@ -136,7 +136,7 @@ def test_of_many_members_those_are_measured_that_came_first() -> None:
     assert {echo.to for echo in paths.due(USED_FOR)} == set(keys[MOST:])
 
 
-def test_what_was_lost_while_the_path_was_gone_is_not_held_against_it() -> None:
+def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
     link = Link(1500)
     link.play(60)
     link.takes = 0

@@ -184,7 +184,7 @@ def test_new_routes_come_last_and_others_go_first(
 
 
 @given(states(), states(), learned_maps)
-def test_what_has_a_route_before_and_after_has_one_all_the_while(
+def test_a_destination_that_stays_reachable_never_lacks_a_route(
     now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
 ) -> None:
     """Checked with the first and last address of each prefix."""

@@ -87,7 +87,7 @@ def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
     assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == [B]
 
 
-def test_what_is_for_the_relay_itself_is_left_to_its_wireguard() -> None:
+def test_packets_for_the_relay_itself_are_left_to_its_wireguard() -> None:
     assert relay().pass_on(call(RELAY), A, 0.0) == []
 
 

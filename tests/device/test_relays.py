@@ -136,7 +136,7 @@ def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
 
 @QUICK
 @given(ANY_AGE, VIAS, DEAD, st.integers(0, PEERS + CLIENTS - 1))
-def test_what_is_behind_a_member_is_reached_and_answers_as_long_as_all_agree(
+def test_networks_behind_members_are_reached_while_all_nodes_agree(
     mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], bridge: int
 ) -> None:
     members = going(vias, mesh)
@@ -156,7 +156,7 @@ def test_what_is_behind_a_member_is_reached_and_answers_as_long_as_all_agree(
 
 @QUICK
 @given(st.data())
-def test_whatever_devices_believe_no_packet_is_decrypted_by_one_of_them_twice(data: st.DataObject) -> None:
+def test_no_packet_is_decrypted_twice_by_a_node_even_if_nodes_disagree(data: st.DataObject) -> None:
     mesh = OLD
     views = {key: (going(data.draw(VIAS), mesh), keys(data.draw(DEAD))) for key in everybody()}
     fabric = fabric_of(views)

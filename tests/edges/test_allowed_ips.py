@@ -28,7 +28,7 @@ def owners(device: Simulated) -> dict[IPv6Network, bytes]:
 
 
 @given(st.lists(st.lists(operations, max_size=4), max_size=4), st.booleans())
-def test_changes_lead_to_the_same_peers_and_take_nothing_from_who_keeps_it(
+def test_changes_lead_to_the_same_peers_and_never_remove_a_prefix_that_stays(
     batches: list[list[SetPeer | RemovePeer]], looks: bool
 ) -> None:
     whole, changed, known = Simulated(EMPTY), Simulated(EMPTY), AllowedIps()

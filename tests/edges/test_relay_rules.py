@@ -222,7 +222,7 @@ def test_flows_are_taken_where_the_kernel_has_a_way_for_them(hosts: dict[str, Ho
     hosts["relay"].run(python(TAKEN))
 
 
-def test_what_a_gossip_connection_brings_is_passed_on_like_what_comes_from_outside(hosts: dict[str, Host]) -> None:
+def test_packets_from_a_gossip_connection_are_relayed_like_others(hosts: dict[str, Host]) -> None:
     relay, far = hosts["relay"], hosts["far"]
     listener = far.start(python(LISTENER, FAR[4]), log=far.folder / "heard by tcp")
     wait_for("the port is open", lambda: "[]" in listener.log.read_text(), 10)

@@ -49,7 +49,7 @@ def test_the_only_one_is_not_asked_for_its_version_though_a_link_leads_there_too
     assert not (tmp_path / "asked").exists()
 
 
-def test_who_names_a_program_gets_it(install):
+def test_a_configured_program_is_used(install):
     install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
     assert programs.chosen("boringtun-cli") == "boringtun-cli"
     assert programs.chosen("/opt/wireguard-go") == "/opt/wireguard-go"
@@ -67,7 +67,7 @@ def test_without_any_the_usual_name_is_tried_and_fails_by_name(install, monkeypa
     assert programs.chosen("wireguard-go") == "wireguard-go"
 
 
-def test_what_would_be_started_is_slow_or_not(install):
+def test_the_chosen_program_is_known_to_be_slow_or_fast(install):
     assert slow_version(install("first", "wireguard-go", "echo wireguard-go v0.0.20220316"), []) == (
         "0.0.20220316",
         False,

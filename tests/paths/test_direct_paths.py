@@ -201,7 +201,7 @@ def test_a_restart_costs_no_tunnel(own: NodeKey, other: NodeKey) -> None:
 
 
 @pytest.mark.parametrize("ended", [0, 1])
-def test_who_removes_its_interface_tells_the_other_that_their_tunnel_ends(ended: int) -> None:
+def test_a_node_that_removes_its_interface_ends_its_direct_paths(ended: int) -> None:
     mesh = Mesh()
     mesh.talk(3.0)
     mesh.end((ONE, TWO)[ended])
@@ -210,7 +210,7 @@ def test_who_removes_its_interface_tells_the_other_that_their_tunnel_ends(ended:
 
 
 @pytest.mark.parametrize("key", [ONE, TWO])
-def test_who_replaces_its_key_is_reached_by_the_usual_path_until_there_is_another_tunnel(key: NodeKey) -> None:
+def test_a_member_with_a_new_key_is_relayed_until_there_is_a_new_direct_path(key: NodeKey) -> None:
     mesh = Mesh()
     mesh.talk(3.0)
     mesh.rekey(key)
@@ -220,7 +220,7 @@ def test_who_replaces_its_key_is_reached_by_the_usual_path_until_there_is_anothe
 
 
 @pytest.mark.parametrize(("own", "other"), [(ONE, TWO), (TWO, ONE)])
-def test_who_is_restarted_soon_learns_that_a_tunnel_has_ended_meanwhile(own: NodeKey, other: NodeKey) -> None:
+def test_a_restarted_node_soon_learns_that_a_direct_path_has_ended(own: NodeKey, other: NodeKey) -> None:
     mesh = Mesh()
     mesh.restart(own, between(own, other))
     mesh.rest(0.5)

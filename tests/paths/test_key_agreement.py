@@ -52,7 +52,7 @@ def test_the_key_is_derived_by_hkdf_as_in_earlier_versions() -> None:
         replace(ENDS, answerer=(NodeKey(b"3" * 32), TWO[1])),
     ],
 )
-def test_who_believes_to_talk_to_somebody_else_gets_another_key(believed: Ends) -> None:
+def test_ends_that_disagree_about_identities_get_different_keys(believed: Ends) -> None:
     kept, public = offer(Random(1).randbytes)
     ciphertext, key = accept(public, ENDS)
     assert complete(kept, ciphertext, believed) != key
@@ -67,7 +67,7 @@ def test_an_altered_ciphertext_gives_another_key(at: int, change: int) -> None:
 
 
 @given(st.binary(max_size=1300))
-def test_what_is_no_public_key_or_no_ciphertext_is_refused(data: bytes) -> None:
+def test_invalid_public_keys_and_ciphertexts_are_refused(data: bytes) -> None:
     kept, _ = offer(Random(1).randbytes)
     if len(data) != 1184:
         with pytest.raises(RemoteError):
@@ -83,7 +83,7 @@ def test_what_is_no_public_key_or_no_ciphertext_is_refused(data: bytes) -> None:
     st.integers(0, 2**64 - 1),
     st.sampled_from([None, m.Lack.OFF, m.Lack.UNSUPPORTED]),
 )
-def test_what_is_written_reads_back(step: Step, key: bytes, answers: int, lacks: m.Lack | None) -> None:
+def test_a_key_message_is_read_as_it_was_written(step: Step, key: bytes, answers: int, lacks: m.Lack | None) -> None:
     words = KeyMessage(step, key, answers, lacks)
     assert read(pack(words)) == words
 

@@ -160,7 +160,7 @@ def test_their_own_tunnel_is_used_again_though_one_of_them_has_lost_the_relay_me
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.lists(st.sampled_from(PAIRS), unique=True, max_size=4), min_size=2, max_size=4), st.integers(0, 99))
-def test_whatever_was_blocked_before_who_has_a_tunnel_or_a_relay_reaches_each_other(
+def test_peers_with_a_tunnel_or_a_relay_reach_each_other_after_any_earlier_blocks(
     changes: list[list[Pair]], seed: int
 ) -> None:
     peers = Peers(seed)
@@ -183,7 +183,7 @@ def test_when_the_relay_dies_another_takes_over() -> None:
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.sampled_from(PAIRS), unique=True, max_size=9), st.integers(0, 99))
-def test_whoever_has_a_relay_in_common_reaches_each_other(blocked: list[Pair], seed: int) -> None:
+def test_peers_with_a_common_relay_reach_each_other(blocked: list[Pair], seed: int) -> None:
     peers = Peers(seed)
     peers.block(*blocked)
     peers.run(200.0)
@@ -198,7 +198,7 @@ def test_whoever_has_a_relay_in_common_reaches_each_other(blocked: list[Pair], s
     assert not any(peers.hops.values())
 
 
-def test_nobody_writes_in_anothers_name_and_what_is_damaged_is_no_letter() -> None:
+def test_forged_and_damaged_messages_are_refused() -> None:
     one, other, third = NODES[:3]
     payload = write(MESH.id, PathMessage(Kind.RELAY, one.key, other.key, 7), one.identity)
     message = read(MESH.id, payload)

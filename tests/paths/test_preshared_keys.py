@@ -90,9 +90,7 @@ def test_a_host_that_has_lost_its_key_is_reached_again_within_seconds_and_gets_a
 @pytest.mark.parametrize("which", [0, 1])
 @pytest.mark.parametrize("client", [False, True])
 @pytest.mark.parametrize("reboots", [False, True])
-def test_who_comes_back_is_reached_at_once_whether_it_has_its_key_or_not(
-    which: int, client: bool, reboots: bool
-) -> None:
+def test_a_returning_member_is_reached_at_once_with_or_without_its_key(which: int, client: bool, reboots: bool) -> None:
     couple = Couple(client=client)
     couple.run(SOON)
     here, there = couple.ends[which], couple.ends[1 - which]
@@ -122,7 +120,7 @@ def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why
 
 
 @pytest.mark.parametrize("which", [0, 1])
-def test_who_wants_none_from_now_on_rids_both_ends_of_theirs(which: int) -> None:
+def test_turning_keys_off_at_one_end_removes_them_at_both(which: int) -> None:
     couple = Couple()
     couple.run(SOON)
     assert couple.common() is not None

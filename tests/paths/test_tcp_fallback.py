@@ -139,7 +139,7 @@ def test_one_tunnel_leads_a_node_without_udp_to_everybody_within_seconds() -> No
     assert len(mesh.told[KEYS[2]].by_tcp) == mesh.tunnels() == 1
 
 
-def test_who_is_alone_asks_at_once() -> None:
+def test_a_node_without_udp_asks_for_tcp_at_once() -> None:
     mesh = Mesh({KEYS[2]})
     mesh.run(2 * DELAY + 0.1)
     assert mesh.told[KEYS[2]].by_tcp
@@ -165,7 +165,7 @@ def test_however_many_are_without_udp_all_reach_each_other_and_return_to_it(bloc
 
 @settings(max_examples=12, deadline=None)
 @given(st.integers(2, len(KEYS)), st.integers(0, 99))
-def test_who_loses_udp_again_is_reached_though_sockets_are_left_of_the_first_time(nodes: int, seed: int) -> None:
+def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, seed: int) -> None:
     key = KEYS[1]
     mesh = Mesh({key}, seed, nodes)
     # A firewall drops the packets that this node sends. So the others notice it, and start tunnels over TCP.

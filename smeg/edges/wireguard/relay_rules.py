@@ -89,8 +89,8 @@ class RelayRules:
 
     def left(self) -> frozenset[Flow]:
         """The flows in the rules that an earlier daemon has left."""
-        said = run(["nft", "list", "table", "netdev", self._table])
-        return frozenset(map(_flow, _ELEMENT.finditer(said.output))) if said.worked else frozenset()
+        listed = run(["nft", "list", "table", "netdev", self._table])
+        return frozenset(map(_flow, _ELEMENT.finditer(listed.output))) if listed.worked else frozenset()
 
     def close(self) -> None:
         """Remove all rules."""
@@ -191,7 +191,7 @@ def _joined() -> str:
     all of the same size but the last. They may be for different receivers.
 
     In a joined packet, a second one begins within the payload: with a type of at most 4, and three zero octets.
-    WireGuard pads data to a multiple of 16 bytes, so there are few places to look at. Only packets of the largest size
+    WireGuard pads data to a multiple of 16 bytes, so there are few offsets to check. Only packets of the largest size
     are not padded. They are recognized by that and not searched, to save time. So a handshake can get lost that was
     joined to such a length. WireGuard repeats it."""
     rules = [f"udp length > {_LARGE} udp length & 15 != 8 return"]
