@@ -66,7 +66,7 @@ def play(run: Run, quiet: bool = False) -> tuple[Play, list[Limit]]:
         except LocalError as error:
             if error.problem.code not in DEFECTS or not director.began:
                 raise
-            return director.broken_off(error.problem.message), limits
+            return director.aborted(error.problem.message), limits
     finally:
         stage.close()
 

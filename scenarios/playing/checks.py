@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import groupby
 
 from scenarios.playing.chance import most_by_chance
-from scenarios.playing.choosing import Choosing
-from scenarios.playing.stage import Stage
+from scenarios.playing.choosing import HostChooser
+from scenarios.playing.stage import Stage, Way
 from scenarios.playing.truth import Truth
-from scenarios.playing.witnesses import Witnesses
+from scenarios.playing.witnesses import Observations
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
@@ -21,8 +21,8 @@ MOST_PAIRS = 100
 NAMED = 3
 """hosts or pairs that a verdict names."""
 NOBODY = "no host matches at this moment"
-NO_WITNESS = "no host is up that could know it"
-"""Only hosts count whose link is not cut, and that did not stand still a moment ago."""
+NO_OBSERVER = "no host is up that could know it"
+"""Only hosts count whose link is not cut, and that were not paused a moment ago."""
 OF_HOSTS = (*a.GONE, *a.BACK, a.Isolate, a.Flap)
 """Events after which members are gone or back."""
 Pair = tuple[str, str]
@@ -33,12 +33,12 @@ class Checks:
     script: Script
     truth: Truth
     stage: Stage
-    witnesses: Witnesses
-    choosing: Choosing
+    observations: Observations
+    chooser: HostChooser
     patience: float = 1.0
     """The factor by which all time limits are multiplied."""
     acts: dict[int, a.Action] = field(default_factory=dict)
-    """The events that have happened, by their place in the timeline."""
+    """The events that have happened, by their index in the timeline."""
     last: int | None = None
     """The event that happened last."""
     addresses: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -57,7 +57,7 @@ class Checks:
             self.addresses[host] = self._own_addresses(host)
         # Hosts that are off have addresses, too. The running members know them.
         for mesh in self.script.meshes:
-            views = (self.stage.members(host, mesh) for host in self.truth.those_running(mesh))
+            views = (self.stage.members(host, mesh) for host in self.truth.running_members(mesh))
             for host, address in next(views, {}).items():
                 self.addresses[host].setdefault(mesh, address)
         self._sent.append((self.stage.now, dict(self.stage.sent())))
@@ -77,12 +77,12 @@ class Checks:
             case e.ByPath():
                 return self._by_path(check)
             case e.OneLeader():
-                return self._one_leader(self._mesh(check.mesh))
+                return self._one_leader(self.script.mesh(check.mesh))
             case e.NoLiveNodePruned():
-                mesh = self._mesh(check.mesh)
-                return _some([str(one) for one in self.witnesses.false if one.mesh == mesh])
+                mesh = self.script.mesh(check.mesh)
+                return _summary([str(one) for one in self.observations.false if one.mesh == mesh])
             case e.NoLoop():
-                return _some([f"{' '.join(path)} at {at:.2f} s" for at, path in self.witnesses.circles])
+                return _summary([f"{' '.join(path)} at {at:.2f} s" for at, path in self.observations.circles])
             case e.SharesWithin():
                 return self._shares(check)
             case e.LeadsThrough():
@@ -90,37 +90,36 @@ class Checks:
             case e.SameAddress():
                 return self._same_address(check)
             case e.NoInterfaceLeft(hosts):
-                found = [(host, self.stage.interfaces(host)) for host in self.choosing.looked_at(hosts)]
-                return _some([f"{host} has {count} of them" for host, count in found if count]) if found else NOBODY
+                found = [(host, self.stage.interfaces(host)) for host in self.chooser.stable_hosts(hosts)]
+                return _summary([f"{host} has {count} of them" for host, count in found if count]) if found else NOBODY
             case e.Bounded():
                 return self._bounded(check)
             case e.Told(problem, hosts):
-                chosen = self.choosing.looked_at(hosts)
-                deaf = [host for host in chosen if (host, problem) not in self.witnesses.told]
-                return f"{_names(deaf)} did not report {problem}" if deaf else "" if chosen else NOBODY
+                chosen = self.chooser.stable_hosts(hosts)
+                missing = [host for host in chosen if (host, problem) not in self.observations.told]
+                return f"{_names(missing)} did not report {problem}" if missing else "" if chosen else NOBODY
             case e.Outage(longest):
                 seconds, what = self.stage.longest_outage()
                 return what if seconds > longest * self.patience else ""
 
-    def _mesh(self, name: str) -> str:
-        return name or next(iter(self.script.meshes))
-
     # Members.
 
     def _converged(self, check: e.Converged) -> str:
-        mesh, wrong = self._mesh(check.mesh), []
-        chosen = set(self.choosing.looked_at(check.hosts))
-        hosts = [host for host in self.truth.those_running(mesh) if host in chosen and not self.truth.loose(host)]
+        mesh, wrong = self.script.mesh(check.mesh), []
+        chosen = set(self.chooser.stable_hosts(check.hosts))
+        hosts = [
+            host for host in self.truth.running_members(mesh) if host in chosen and not self.truth.is_cut_off(host)
+        ]
         if not hosts:
             return f"none of these hosts is up and in {mesh}, with a link that is not cut"
         for _, side in groupby(sorted(hosts, key=self._side), self._side):
-            wrong += self._agrees(mesh, list(side))
-        return _some(wrong)
+            wrong += self._disagreements(mesh, list(side))
+        return _summary(wrong)
 
     def _side(self, host: str) -> int:
         return self.truth.sides.get(host, -1)
 
-    def _agrees(self, mesh: str, hosts: list[str]) -> list[str]:
+    def _disagreements(self, mesh: str, hosts: list[str]) -> list[str]:
         """Describes what is wrong among hosts that can reach each other."""
         wrong: list[str] = []
         knows: set[object] = set()
@@ -143,38 +142,38 @@ class Checks:
         return wrong
 
     def _known(self, check: e.KnownByAll, event: int | None) -> str:
-        mesh, place = self._mesh(check.mesh), self.script.place(check.event) if check.event else event
-        if place is None or place not in self.acts:
+        mesh, index = self.script.mesh(check.mesh), self.script.place(check.event) if check.event else event
+        if index is None or index not in self.acts:
             return f"{check.event or 'the event'} has not happened yet"
-        action, subjects = self.acts[place], self.choosing.subjects[place]
+        action, subjects = self.acts[index], self.chooser.subjects[index]
         if isinstance(action, OF_HOSTS) and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
-        undone = self._undone(place, action, subjects)
+        undone = self._undone(index, action, subjects)
         if undone:
             return undone
-        hosts = [host for host in self.truth.those_running(mesh) if self.truth.counts(host, self.stage.now)]
-        wrong = [] if hosts else [NO_WITNESS]
+        hosts = [host for host in self.truth.running_members(mesh) if self.truth.counts(host, self.stage.now)]
+        wrong = [] if hosts else [NO_OBSERVER]
         for host in hosts:
             unknown = self._unknown(host, mesh, action, subjects)
             if unknown:
                 wrong.append(f"{host} has not noticed it for {_names(unknown)}")
-        return _some(wrong)
+        return _summary(wrong)
 
-    def _undone(self, place: int, action: a.Action, subjects: tuple[str, ...]) -> str:
+    def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
         """Why the result of an event cannot be known any more: it has been undone. Empty if it has not."""
         if isinstance(action, a.GONE):
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
         if isinstance(action, a.BACK):
-            later = [of for number, of in self.choosing.subjects.items() if number > place and self._ends(number)]
+            later = [of for number, of in self.chooser.subjects.items() if number > index and self._ends(number)]
             gone = [host for host in subjects if not self.truth.running(host) and any(host in of for of in later)]
             return f"{_names(gone)} went again" if gone else ""
         healed = isinstance(action, a.Partition) and not self.truth.sides
         healed = healed or (isinstance(action, a.Isolate) and not self.truth.mute.issuperset(subjects))
         return "it is healed" if healed else ""
 
-    def _ends(self, place: int) -> bool:
-        return isinstance(self.acts[place], a.GONE)
+    def _ends(self, index: int) -> bool:
+        return isinstance(self.acts[index], a.GONE)
 
     def _unknown(self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...]) -> list[str]:
         """The hosts of an event of which this host does not know what happened to them."""
@@ -190,19 +189,19 @@ class Checks:
 
     def _one_leader(self, mesh: str) -> str:
         followed: dict[int, Counter[str]] = {}
-        for host in self.truth.those_running(mesh):
+        for host in self.truth.running_members(mesh):
             if self.truth.counts(host, self.stage.now):
                 seen = self.stage.seen(host, mesh)
                 leader = seen.leader if seen is not None and seen.leader is not None else "nobody"
                 followed.setdefault(self._side(host), Counter())[leader] += 1
-        wrong = [] if followed else [NO_WITNESS]
+        wrong = [] if followed else [NO_OBSERVER]
         for side, leaders in followed.items():
             (leader, _), *others = leaders.most_common()
             if others:
                 wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(NAMED)))
             elif leader not in self.truth.members[mesh] or not self.truth.heard(leader) or self._side(leader) != side:
                 wrong.append(f"all follow {leader}")
-        return _some(wrong)
+        return _summary(wrong)
 
     def _own_addresses(self, host: str) -> dict[str, str]:
         found = {mesh: self.stage.members(host, mesh).get(host) for mesh in self.script.meshes}
@@ -211,7 +210,7 @@ class Checks:
     def _same_address(self, check: e.SameAddress) -> str:
         """A host that has left a mesh, or has only just come back, needs no address there."""
         wrong, seen = [], 0
-        for host in self.choosing.looked_at(check.hosts):
+        for host in self.chooser.stable_hosts(check.hosts):
             now = self._own_addresses(host) if self.truth.running(host) else {}
             for mesh, before in self.addresses[host].items() if self.truth.running(host) else ():
                 has = now.get(mesh, "none")
@@ -219,7 +218,7 @@ class Checks:
                     seen += 1
                     if has != before:
                         wrong.append(f"{host} had {before} in {mesh} and now has {has}")
-        return _some(wrong) if seen else "none of these hosts is up, a member, and had an address"
+        return _summary(wrong) if seen else "none of these hosts is up, a member, and had an address"
 
     def _bounded(self, check: e.Bounded) -> str:
         wrong, memory = [], self.stage.largest_memory()
@@ -231,12 +230,12 @@ class Checks:
         rate, busiest = self._busiest
         if check.rate and rate > check.rate:
             wrong.append(f"{busiest} sent {rate:.1f} messages a second")
-        return _some(wrong)
+        return _summary(wrong)
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Measures what hosts send. This has to be done regularly, because `bounded` is about the highest rate of the
         whole run."""
-        if not self._rated():
+        if not self._limits_rate():
             return
         now, sent = self.stage.now, self.stage.sent()
         while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATED:
@@ -248,9 +247,8 @@ class Checks:
             most, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
             self._busiest = max(self._busiest, (most / (now - since), host))
 
-    def _rated(self) -> bool:
-        said = [*(one.check for one in self.script.expect), *(event.after for event in self.script.timeline)]
-        return any(isinstance(one, e.Bounded) and one.rate for one in said)
+    def _limits_rate(self) -> bool:
+        return any(isinstance(one, e.Bounded) and one.rate for one in self.script.all_checks_and_actions())
 
     # Packets.
 
@@ -259,12 +257,12 @@ class Checks:
         count = len(senders) * len(receivers)
         if count <= MOST_PAIRS * 4:
             every = [(one, other) for one in senders for other in receivers if one != other]
-            return every if len(every) <= MOST_PAIRS else self.choosing.pairs(every, MOST_PAIRS)
-        drawn = self.choosing.places(count, MOST_PAIRS)
+            return every if len(every) <= MOST_PAIRS else self.chooser.sample(every, MOST_PAIRS)
+        drawn = self.chooser.sample(range(count), MOST_PAIRS)
         found = ((senders[at // len(receivers)], receivers[at % len(receivers)]) for at in drawn)
         return [(one, other) for one, other in found if one != other]
 
-    def _asked(self, check: e.Check, senders: tuple[str, ...], receivers: tuple[str, ...]) -> list[Pair]:
+    def _stable_pairs(self, check: e.Check, senders: tuple[str, ...], receivers: tuple[str, ...]) -> list[Pair]:
         """The pairs for a check. They stay the same as long as the check means the same hosts."""
         meant, known = self._pairs.get(id(check), ((), []))
         if meant != (senders, receivers):
@@ -274,46 +272,44 @@ class Checks:
 
     def _running_pairs(self, check: e.Reachable | e.ByPath) -> list[Pair]:
         senders, receivers = (
-            tuple(host for host in self.choosing.looked_at(chosen) if self.truth.running(host))
+            tuple(host for host in self.chooser.stable_hosts(chosen) if self.truth.running(host))
             for chosen in (check.hosts, check.to)
         )
-        return self._asked(check, senders, receivers)
+        return self._stable_pairs(check, senders, receivers)
 
     def _by_path(self, check: e.ByPath) -> str:
         wrong = []
         pairs = self._running_pairs(check)
-        for (sender, to), way in zip(pairs, self.stage.whole_ways(pairs), strict=True):
-            said = self.stage.path(sender, to)
+        for (sender, to), way in zip(pairs, self.stage.traceroutes(pairs), strict=True):
+            shown = self.stage.path(sender, to)
             # Only the hosts themselves know whether a path without a relay uses UDP or TCP.
-            path = "relay" if len(way.hosts) > 2 else "tcp" if said == "tcp" else "direct"
+            path = "relay" if len(way.hosts) > 2 else "tcp" if shown == "tcp" else "direct"
             if not way.arrived:
-                wrong.append(f"{sender} to {to}: {way.end}, by {' '.join(way.hosts)}")
+                wrong.append(_lost((sender, to), way))
             elif path != check.path:
                 wrong.append(f"{sender} to {to} goes by {' '.join(way.hosts)}")
-            elif said != path:
-                wrong.append(f"{sender} to {to} is shown as {said}")
-        return _some(wrong) if pairs else "no two of these hosts are running"
+            elif shown != path:
+                wrong.append(f"{sender} to {to} is shown as {shown}")
+        return _summary(wrong) if pairs else "no two of these hosts are running"
 
     def _reachable(self, check: e.Reachable) -> str:
-        wrong = []
         pairs = self._running_pairs(check)
-        for (sender, to), way in zip(pairs, self.stage.ways(pairs), strict=True):
-            if not way.arrived:
-                wrong.append(f"{sender} to {to}: {way.end}, by {' '.join(way.hosts)}")
-        return _some(wrong) if pairs else "no two of these hosts are running"
+        ways = zip(pairs, self.stage.ways(pairs), strict=True)
+        wrong = [_lost(pair, way) for pair, way in ways if not way.arrived]
+        return _summary(wrong) if pairs else "no two of these hosts are running"
 
     def _unreachable(self, check: e.Unreachable) -> str:
-        pairs = self._asked(check, self.choosing.looked_at(check.hosts), self.choosing.looked_at(check.to))
+        pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
         ways = zip(pairs, self.stage.ways(pairs), strict=True)
         wrong = [f"{one} reaches {to} by {' '.join(way.hosts)}" for (one, to), way in ways if way.arrived]
-        return _some(wrong) if pairs else NOBODY
+        return _summary(wrong) if pairs else NOBODY
 
     def _shares(self, check: e.SharesWithin) -> str:
-        over = [host for host in self.choosing.looked_at(check.over) if self.truth.running(host)]
-        pairs = self._asked(check, self.choosing.looked_at(check.hosts), self.choosing.looked_at(check.to))
+        over = [host for host in self.chooser.stable_hosts(check.over) if self.truth.running(host)]
+        pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
         taken: Counter[str] = Counter(dict.fromkeys(over, 0))
         senders = set()
-        for way in self.stage.whole_ways(pairs):
+        for way in self.stage.traceroutes(pairs):
             senders.add(way.hosts[0])
             taken.update(host for host in way.hosts[1:-1] if host in taken)
         mean = sum(taken.values()) / max(1, len(over))
@@ -326,29 +322,33 @@ class Checks:
         return f"{busiest} has {most / mean:.2f} times the average" if most / mean > max(check.factor, chance) else ""
 
     def _leads_through(self, check: e.LeadsThrough) -> str:
-        over, chosen = set(self.choosing.looked_at(check.over)), self.choosing.looked_at(check.hosts)
+        over, chosen = set(self.chooser.stable_hosts(check.over)), self.chooser.stable_hosts(check.hosts)
         senders = [sender for sender in chosen if self.truth.running(sender) and sender not in over]
         wrong = [] if senders else ["none of the senders is up"]
-        for sender, way in zip(senders, self.stage.ways_out(senders, check.prefix), strict=True):
+        for sender, way in zip(senders, self.stage.trace_to_prefix(senders, check.prefix), strict=True):
             if not way.arrived or way.hosts[-1] not in over:
                 wrong.append(f"packets from {sender} end at {way.hosts[-1]}: {way.end}")
-        return _some(wrong)
+        return _summary(wrong)
 
 
-def _difference(said: str, found: frozenset[str] | set[str], right: frozenset[str] | set[str]) -> str:
-    """The belief that a host should have instead of `found`. `said` is a sentence with {} for the names."""
-    parts = [f"should not {said.format(_names(found - right))}"] if found - right else []
-    parts += [f"should {said.format(_names(right - found))}"] if right - found else []
+def _lost(pair: Pair, way: Way) -> str:
+    return f"{pair[0]} to {pair[1]}: {way.end}, by {' '.join(way.hosts)}"
+
+
+def _difference(template: str, found: frozenset[str] | set[str], right: frozenset[str] | set[str]) -> str:
+    """The belief that a host should have instead of `found`. `template` is a sentence with {} for the names."""
+    parts = [f"should not {template.format(_names(found - right))}"] if found - right else []
+    parts += [f"should {template.format(_names(right - found))}"] if right - found else []
     return " and ".join(parts)
 
 
-def _names(found: object) -> str:
-    names = sorted(str(one) for one in found) if isinstance(found, (set, frozenset, list, tuple)) else [str(found)]
+def _names(hosts: Iterable[str]) -> str:
+    names = sorted(hosts)
     more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
     return ", ".join(names[:NAMED]) + more
 
 
-def _some(wrong: list[str]) -> str:
+def _summary(wrong: list[str]) -> str:
     """The first few of these, in one line."""
     more = f"; and {len(wrong) - NAMED} more" if len(wrong) > NAMED else ""
     return "; ".join(wrong[:NAMED]) + more

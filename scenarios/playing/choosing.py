@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from random import Random
+from typing import TypeVar
 
-from scenarios.playing.stage import Stage
+from scenarios.playing.stage import Stage, most_followed
 from scenarios.playing.truth import Truth
 from scenarios.script import selectors as s
 from scenarios.script.model import Script
 from scenarios.script.selectors import Selection, Selector
 
+T = TypeVar("T")
 
-class Choosing:
+
+class HostChooser:
     def __init__(self, script: Script, truth: Truth, stage: Stage, seed: int) -> None:
         self._script = script
         self._truth = truth
         self._stage = stage
-        self._chance = Random(f"{seed}/choosing")
+        self._random = Random(f"{seed}/choosing")
         self.subjects: dict[int, tuple[str, ...]] = {}
         """The hosts of each event, by its place in the timeline."""
         self._drawn: dict[int, tuple[str, ...]] = {}
@@ -29,7 +31,7 @@ class Choosing:
         found = dict.fromkeys(host for selector in selection for host in self._meant(selector))
         return tuple(found)
 
-    def looked_at(self, selection: Selection) -> tuple[str, ...]:
+    def stable_hosts(self, selection: Selection) -> tuple[str, ...]:
         """The same for a check. Hosts that were drawn stay the same until one of them is not running. Otherwise a check
         could pass merely because other hosts are drawn each time."""
         found = dict.fromkeys(host for selector in selection for host in self._kept(selector))
@@ -62,23 +64,13 @@ class Choosing:
             made.append(left)
         return tuple(made)
 
-    def sample(self, hosts: tuple[str, ...], count: int) -> tuple[str, ...]:
-        """At most `count` of these hosts, drawn at random."""
-        return tuple(self._chance.sample(hosts, min(count, len(hosts))))
+    def sample(self, among: Sequence[T], count: int) -> list[T]:
+        """At most `count` of these, drawn at random."""
+        return self._random.sample(among, min(count, len(among)))
 
-    def pairs(self, pairs: list[tuple[str, str]], count: int) -> list[tuple[str, str]]:
-        return self._chance.sample(pairs, count)
-
-    def places(self, among: int, count: int) -> list[int]:
-        """`count` different numbers of `range(among)`."""
-        return self._chance.sample(range(among), count)
-
-    def leader(self, mesh: str = "") -> str | None:
-        """The host that most of the running members follow."""
-        mesh = mesh or next(iter(self._script.meshes))
-        seen = (self._stage.seen(host, mesh) for host in self._truth.those_running(mesh))
-        votes = Counter(one.leader for one in seen if one is not None and one.leader is not None)
-        return min(votes, key=lambda leader: (-votes[leader], leader)) if votes else None
+    def leader(self, mesh: str) -> str | None:
+        mesh = self._script.mesh(mesh)
+        return most_followed(self._stage.seen(host, mesh) for host in self._truth.running_members(mesh))[0]
 
     def _meant(self, selector: Selector) -> Iterable[str]:
         truth = self._truth
@@ -102,26 +94,22 @@ class Choosing:
                 return self._next(count, mesh)
             case s.Part(share, group):
                 able = self._running(self._group(group) if group else truth.hosts)
-                return self.sample(tuple(able), max(1, round(share * len(able))))
+                return self.sample(able, max(1, round(share * len(able))))
             case s.Some(count, group):
-                return self.sample(tuple(self._running(self._group(group))), count)
+                return self.sample(self._running(self._group(group)), count)
             case s.PeerOf(client):
                 relay = self._stage.relay(client) if client in truth.groups else None
                 return [relay] if relay is not None else []
             case s.BridgeBetween(one, other):
                 joined = [host for host, meshes in truth.bridges.items() if one in meshes and other in meshes]
-                return self.sample(tuple(self._running(joined)), 1)
+                return self.sample(self._running(joined), 1)
             case s.Rest():
                 return []
 
     def _next(self, count: int, mesh: str) -> list[str]:
         leader = self.leader(mesh)
-        order = [
-            host
-            for host in self._stage.succession(mesh or next(iter(self._script.meshes)))
-            if self._truth.running(host) and host != leader
-        ]
-        return order[:count]
+        order = self._running(self._stage.succession(self._script.mesh(mesh)))
+        return [host for host in order if host != leader][:count]
 
     def _group(self, name: str) -> list[str]:
         return [host for host, group in self._truth.groups.items() if group == name]

@@ -14,12 +14,12 @@ from itertools import count
 from typing import Any
 
 from scenarios.playing.checks import NOBODY, Checks
-from scenarios.playing.choosing import Choosing
+from scenarios.playing.choosing import HostChooser
 from scenarios.playing.stage import Act, Stage
-from scenarios.playing.story import Story
+from scenarios.playing.story import TimeSeries
 from scenarios.playing.truth import Truth
-from scenarios.playing.verdicts import Done, Play, Verdict
-from scenarios.playing.witnesses import Witnesses
+from scenarios.playing.verdicts import Play, PlayedEvent, Verdict
+from scenarios.playing.witnesses import Observations
 from scenarios.script import actions as a
 from scenarios.script.expectations import OF_ALL_TIME
 from scenarios.script.model import Event, Expectation, Script, When
@@ -27,13 +27,13 @@ from scenarios.script.selectors import Selection
 from smeg.errors import LocalError
 
 STEP = 0.1
-"""seconds between two looks at checks that something waits for."""
-LOOK = 1.0
-"""seconds between two looks at what must always hold."""
+"""seconds between two polls of the checks under `after` and `eventually`."""
+CHECK_INTERVAL = 1.0
+"""seconds between two polls of the checks under `always`."""
 PATIENCE = 300.0
 """seconds that an event waits at most for its `after`."""
-UNDER_WAY = 3.0
-"""seconds that a check still has at the end, because messages may be on their way."""
+FINAL_GRACE = 3.0
+"""seconds that a check still has at the end, because messages may be in flight."""
 PROGRESS = 10.0
 """seconds between two lines of progress when nothing happens."""
 REPLACED = (a.Pause, a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Flap, a.DiskFull)
@@ -56,28 +56,27 @@ class Director:
         expectations without a verdict get none."""
         self._script = script
         self._enough = enough
-        self._broken_off = False
+        self._aborted = False
         self._stage = stage
-        self._tell = tell
+        self._report = tell
         self._patience = patience
         self._truth = Truth(script, nodes, patience)
-        self._witnesses = Witnesses(self._truth)
-        choosing = Choosing(script, self._truth, stage, seed)
-        self._checks = Checks(script, self._truth, stage, self._witnesses, choosing, patience)
-        self._story = Story(script, self._truth, stage)
-        self._ahead = deque(enumerate(script.timeline))
-        """The events that have not happened yet, each with its place in the timeline. In this file, events are referred
-        to by their places."""
-        self._later: list[tuple[float, int, Act, int]] = []
+        self._observations = Observations(self._truth)
+        chooser = HostChooser(script, self._truth, stage, seed)
+        self._checks = Checks(script, self._truth, stage, self._observations, chooser, patience)
+        self._series = TimeSeries(script, self._truth, stage)
+        self._upcoming = deque(enumerate(script.timeline))
+        """The events that have not happened yet, each with its index in the timeline."""
+        self._queue: list[tuple[float, int, Act, int]] = []
         self._order = count()
         self._newest: dict[tuple[type[a.Action], str], int] = {}
         """The last event of each kind of fault that ends by itself, by kind and host. The host is empty if the fault is
         one of the whole network."""
-        self._over: dict[int, float] = {}
+        self._ends_at: dict[int, float] = {}
         """By event: when its last part was done, or will be."""
-        self._done: list[Done] = []
+        self._done: list[PlayedEvent] = []
         self._verdicts: dict[int, Verdict] = {}
-        """By place in the list of expectations."""
+        """By index in the list of expectations."""
         self._failed: list[Verdict] = []
         """Verdicts about events that could not be carried out."""
         self._last_at = 0.0
@@ -86,49 +85,49 @@ class Director:
         """When something was last done."""
         self._waits_since: float | None = None
         """Since when the next event has been waiting for its `after`."""
-        self._came_at: float | None = None
+        self._condition_met_at: float | None = None
         """When that check passed."""
-        self._told_at = 0.0
+        self._progress_at = 0.0
         self._started: dict[str, tuple[int, int]] | None = None
         """The messages and bytes that each host had sent when the timeline began."""
 
     def play(self) -> Play:
         """Play the whole script. Raises `LocalError` if the world itself fails."""
         stage = self._stage
-        self._witnesses.stage = stage
-        self._tell(0.0, f"{len(self._truth.hosts)} hosts start")
-        stage.set_up(self._witnesses)
+        self._observations.stage = stage
+        self._report(0.0, f"{len(self._truth.hosts)} hosts start")
+        stage.set_up(self._observations)
         started = dict(stage.sent())
         self._checks.begin()
-        self._story.begin()
+        self._series.begin()
         self._started = started
-        self._tell(0.0, "all is at rest")
-        self._look_always()
-        look_at = LOOK
+        self._report(0.0, "all is at rest")
+        self._check_always()
+        check_at = CHECK_INTERVAL
         while not self._is_over():
             stage.run(STEP)
             self._truth.pass_to(stage.now)
-            self._do_what_is_due()
-            while self._ahead and self._is_due(self._ahead[0][1]):
-                self._happen(*self._ahead.popleft())
+            self._run_due_acts()
+            while self._upcoming and self._is_due(self._upcoming[0][1]):
+                self._begin_event(*self._upcoming.popleft())
             if self._waits_since is not None and stage.now > self._waits_since + PATIENCE * self._patience:
                 self._give_up()
-            self._look_for_what_came_about()
-            if stage.now >= look_at - STEP / 2:
-                look_at += LOOK
-                self._look_always()
-                self._story.look()
+            self._check_eventually()
+            if stage.now >= check_at - STEP / 2:
+                check_at += CHECK_INTERVAL
+                self._check_always()
+                self._series.sample()
             self._progress()
-        if not self._broken_off:
-            self._look_at_the_end()
+        if not self._aborted:
+            self._check_at_end()
         return self._finish()
 
     @property
     def began(self) -> bool:
-        """Whether the meshes were formed and quiet, so that the timeline could begin."""
+        """Whether the meshes were formed and idle, so that the timeline could begin."""
         return self._started is not None
 
-    def broken_off(self, why: str) -> Play:
+    def aborted(self, why: str) -> Play:
         """The result of the run until the world failed. This failure is part of it."""
         line = self._done[-1].line if self._done else 1
         self._failed.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
@@ -137,9 +136,9 @@ class Director:
     # The timeline.
 
     def _is_over(self) -> bool:
-        if self._broken_off:
+        if self._aborted:
             return True
-        if self._ahead or self._later or any(True for _ in self._pending()):
+        if self._upcoming or self._queue or any(True for _ in self._pending()):
             return False
         return self._stage.now >= self._quiet_since + self._script.lasts
 
@@ -149,45 +148,45 @@ class Director:
             return now >= event.at - STEP / 2
         if now < self._last_at:
             return False
-        if event.after is not None and self._came_at is None:
+        if event.after is not None and self._condition_met_at is None:
             if self._waits_since is None:
                 self._waits_since = now
             if self._checks.wrong(event.after):
                 return False
-            self._came_at = now
-        since = self._last_at if self._came_at is None else self._came_at
+            self._condition_met_at = now
+        since = self._last_at if self._condition_met_at is None else self._condition_met_at
         return now >= since + event.wait - STEP / 2
 
-    def _happen(self, place: int, event: Event) -> None:
-        self._waits_since = self._came_at = None
+    def _begin_event(self, index: int, event: Event) -> None:
+        self._waits_since = self._condition_met_at = None
         now, action = self._stage.now, event.action
         hosts = self._hosts(action)
-        self._tell(now, f"{event.name}: {_said(event, hosts)}")
-        self._checks.acts[place], self._checks.last = action, place
-        self._checks.choosing.subjects[place] = hosts
-        self._done.append(Done(round(now, 6), place, event.line, event.name, hosts))
-        self._over[place] = self._last_at = now
+        self._report(now, f"{event.name}: {_describe(event, hosts)}")
+        self._checks.acts[index], self._checks.last = action, index
+        self._checks.chooser.subjects[index] = hosts
+        self._done.append(PlayedEvent(round(now, 6), index, event.line, event.name, hosts))
+        self._ends_at[index] = self._last_at = now
         every = float(getattr(action, "every", 0.0))
         if every and len(hosts) > 1:
             acts = [(now + number * every, self._act(action, (host,))) for number, host in enumerate(hosts)]
         else:
             acts = [(now, self._act(action, hosts))]
-        why = self._obstacle(place, event, hosts, acts[0][1])
+        why = self._obstacle(index, event, hosts, acts[0][1])
         if why:
-            self._cannot(event, why)
+            self._fail_event(event, why)
             return
         for at, act in acts:
-            self._plan(at, act, place)
-        self._do_what_is_due()
+            self._plan(at, act, index)
+        self._run_due_acts()
 
-    def _obstacle(self, place: int, event: Event, hosts: tuple[str, ...], act: Act) -> str:
+    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: Act) -> str:
         """Why an event cannot be carried out. Empty if it can."""
         now, action = self._stage.now, event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
         if not hosts and hasattr(action, "hosts") and not by_founder:
             return NOBODY
-        late = event.at is not None and now > event.at + LOOK * self._patience
-        if late and self._script.timeline[place - 1].at is None:
+        late = event.at is not None and now > event.at + CHECK_INTERVAL * self._patience
+        if late and self._script.timeline[index - 1].at is None:
             return f"its time was {event.at:g} s, and the previous event lasted until {now:.1f} s"
         match action:
             case a.Traffic() if not act.sides[0]:
@@ -204,26 +203,26 @@ class Director:
         chosen = getattr(action, "hosts", None)
         if isinstance(action, a.Partition):
             return ()
-        return self._checks.choosing.hosts(Selection(chosen)) if chosen is not None else ()
+        return self._checks.chooser.hosts(Selection(chosen)) if chosen is not None else ()
 
     def _act(self, action: a.Action, hosts: tuple[str, ...]) -> Act:
-        choosing = self._checks.choosing
+        chooser = self._checks.chooser
         match action:
             case a.Partition(sides):
-                return Act(action, (), choosing.sides(sides))
+                return Act(action, (), chooser.sides(sides))
             case a.Traffic(_, to):
-                pairs = self._checks.pairs(hosts, choosing.hosts(to))
+                pairs = self._checks.pairs(hosts, chooser.hosts(to))
                 return Act(action, hosts, (tuple(one for one, _ in pairs), tuple(other for _, other in pairs)))
             case a.Block(_, to):
-                return Act(action, hosts, (choosing.hosts(to),))
+                return Act(action, hosts, (chooser.hosts(to),))
             case a.CopyState(_, of):
-                return Act(action, hosts, (choosing.hosts(of)[:1],))
+                return Act(action, hosts, (chooser.hosts(of)[:1],))
             case a.Restart():
                 return Act(a.Stop(action.hosts), hosts)
         return Act(action, hosts)
 
     def _plan(self, at: float, act: Act, event: int) -> None:
-        heapq.heappush(self._later, (at, next(self._order), act, event))
+        heapq.heappush(self._queue, (at, next(self._order), act, event))
         action = self._checks.acts[event]
         after: list[tuple[float, Act]] = []
         match action:
@@ -233,13 +232,13 @@ class Director:
                 after += self._flapping(at, act, lasts, down, up)
             case _ if getattr(action, "lasts", 0.0) and not act.undo:
                 lasting = float(getattr(action, "lasts", 0.0))
-                heapq.heappush(self._later, (at + lasting, next(self._order), replace(act, undo=True), event))
+                heapq.heappush(self._queue, (at + lasting, next(self._order), replace(act, undo=True), event))
         for when, following in after:
-            heapq.heappush(self._later, (when, next(self._order), following, event))
+            heapq.heappush(self._queue, (when, next(self._order), following, event))
         # An event is over with its last part. The end of a fault does not count as one, because the fault takes effect
         # at once.
-        self._over[event] = max([self._over[event], at, *(when for when, _ in after)])
-        self._last_at = max(self._last_at, self._over[event])
+        self._ends_at[event] = max([self._ends_at[event], at, *(when for when, _ in after)])
+        self._last_at = max(self._last_at, self._ends_at[event])
 
     def _flapping(self, at: float, act: Act, lasts: float, down: float, up: float) -> Iterator[tuple[float, Act]]:
         """The link is down at first, and up at the end."""
@@ -249,9 +248,9 @@ class Director:
             when, undo = when + (up if undo else down), not undo
         yield at + lasts, replace(act, undo=True)
 
-    def _do_what_is_due(self) -> None:
-        while self._later and self._later[0][0] <= self._stage.now + STEP / 2:
-            _, _, act, event = heapq.heappop(self._later)
+    def _run_due_acts(self) -> None:
+        while self._queue and self._queue[0][0] <= self._stage.now + STEP / 2:
+            _, _, act, event = heapq.heappop(self._queue)
             self._do(act, event)
 
     def _do(self, act: Act, event: int) -> None:
@@ -269,23 +268,23 @@ class Director:
         try:
             self._stage.do(act)
         except LocalError as error:
-            self._cannot(self._script.timeline[event], error.problem.message)
+            self._fail_event(self._script.timeline[event], error.problem.message)
             return
         self._truth.note(act, self._stage.now)
-        self._story.done(act, event, self._stage.now)
+        self._series.done(act, event, self._stage.now)
 
-    def _cannot(self, event: Event, why: str) -> None:
+    def _fail_event(self, event: Event, why: str) -> None:
         now = self._stage.now
-        self._tell(now, f"{event.name} is impossible: {why}")
+        self._report(now, f"{event.name} is impossible: {why}")
         self._failed.append(Verdict(event.line, event.name, False, round(now, 6), f"this was impossible: {why}"))
 
     def _give_up(self) -> None:
         """The check that an event waits for does not pass."""
-        _, first = self._ahead[0]
+        _, first = self._upcoming[0]
         wrong = self._checks.wrong(first.after) if first.after is not None else "its time did not come"
         within = f"within {PATIENCE * self._patience:g} s"
-        self._cannot(first, f"the check under `after` did not pass {within}: {wrong}")
-        self._ahead.clear()
+        self._fail_event(first, f"the check under `after` did not pass {within}: {wrong}")
+        self._upcoming.clear()
         self._waits_since = None
 
     # Expectations.
@@ -293,72 +292,72 @@ class Director:
     def _pending(self) -> Iterator[tuple[int, Expectation, int]]:
         """The expectations under `eventually` that have no verdict yet, with the events from which their time
         counts."""
-        for place, one in enumerate(self._script.expect):
-            if one.when is When.EVENTUALLY and place not in self._verdicts:
-                yield place, one, self._script.place(one.after)
+        for index, one in enumerate(self._script.expect):
+            if one.when is When.EVENTUALLY and index not in self._verdicts:
+                yield index, one, self._script.place(one.after)
 
-    def _look_for_what_came_about(self) -> None:
+    def _check_eventually(self) -> None:
         now = self._stage.now
-        for place, one, event in list(self._pending()):
-            if event not in self._over:
-                if not self._ahead:
-                    self._judge(place, one, False, "the event from which its time counts did not happen")
+        for index, one, event in list(self._pending()):
+            if event not in self._ends_at:
+                if not self._upcoming:
+                    self._record_verdict(index, one, False, "the event from which its time counts did not happen")
                 continue
-            since = self._over[event]
+            since = self._ends_at[event]
             if now < since:
                 continue
             wrong = self._checks.wrong(one.check, event)
             if not wrong:
-                self._judge(place, one, True, f"after {max(0.0, now - since):.1f} s", since)
+                self._record_verdict(index, one, True, f"after {max(0.0, now - since):.1f} s", since)
             elif now >= since + one.within * self._patience - STEP / 2:
-                self._judge(place, one, False, f"after {now - since:.1f} s: {wrong}", since)
+                self._record_verdict(index, one, False, f"after {now - since:.1f} s: {wrong}", since)
 
-    def _look_always(self) -> None:
-        self._checks.look()
-        for place, one in enumerate(self._script.expect):
-            if one.when is When.ALWAYS and place not in self._verdicts:
+    def _check_always(self) -> None:
+        self._checks.sample()
+        for index, one in enumerate(self._script.expect):
+            if one.when is When.ALWAYS and index not in self._verdicts:
                 wrong = self._checks.wrong(one.check)
                 if wrong:
-                    self._judge(place, one, False, wrong)
+                    self._record_verdict(index, one, False, wrong)
 
-    def _look_at_the_end(self) -> None:
-        left = {place: one for place, one in enumerate(self._script.expect) if place not in self._verdicts}
-        end = self._stage.now + UNDER_WAY * self._patience - STEP / 2
+    def _check_at_end(self) -> None:
+        left = {index: one for index, one in enumerate(self._script.expect) if index not in self._verdicts}
+        end = self._stage.now + FINAL_GRACE * self._patience - STEP / 2
         while left:
-            wrong = {place: self._checks.wrong(one.check) for place, one in left.items()}
+            wrong = {index: self._checks.wrong(one.check) for index, one in left.items()}
             late = self._stage.now >= end
-            for place in list(left):
-                if late or not wrong[place] or isinstance(left[place].check, OF_ALL_TIME):
-                    self._judge(place, left.pop(place), not wrong[place], wrong[place] or "it held")
+            for index in list(left):
+                if late or not wrong[index] or isinstance(left[index].check, OF_ALL_TIME):
+                    self._record_verdict(index, left.pop(index), not wrong[index], wrong[index] or "it held")
             if left:
                 self._stage.run(STEP)
                 self._truth.pass_to(self._stage.now)
 
-    def _judge(self, place: int, one: Expectation, held: bool, what: str, since: float = 0.0) -> None:
+    def _record_verdict(self, index: int, one: Expectation, held: bool, what: str, since: float = 0.0) -> None:
         now = self._stage.now
         verdict = Verdict(one.line, one.about, held, round(now, 6), what, round(since, 6))
-        self._verdicts[place] = verdict
-        self._broken_off = self._broken_off or self._enough(verdict)
+        self._verdicts[index] = verdict
+        self._aborted = self._aborted or self._enough(verdict)
         if not held:
-            self._tell(now, f"{one.text} does not hold: {what}")
+            self._report(now, f"{one.text} does not hold: {what}")
         elif one.when is When.EVENTUALLY:
-            self._tell(now, f"{one.text}: {what}")
+            self._report(now, f"{one.text}: {what}")
 
     # Ending.
 
     def _progress(self) -> None:
-        if self._stage.now >= self._told_at + PROGRESS:
-            self._told_at = self._stage.now
-            self._tell(self._stage.now, "")
+        if self._stage.now >= self._progress_at + PROGRESS:
+            self._progress_at = self._stage.now
+            self._report(self._stage.now, "")
 
     def _finish(self) -> Play:
         started = self._started or {}
-        verdicts = [self._verdicts[place] for place in sorted(self._verdicts)]
+        verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
         sent = {
             host: (messages - started.get(host, (0, 0))[0], volume - started.get(host, (0, 0))[1])
             for host, (messages, volume) in self._stage.sent().items()
         }
-        known: dict[str, Any] = self._witnesses.record()
+        known: dict[str, Any] = self._observations.record()
         return Play(
             round(self._stage.now, 6),
             (*verdicts, *self._failed),
@@ -367,11 +366,11 @@ class Director:
             sent,
             known,
             self._stage.marks(),
-            self._story.record(),
+            self._series.record(),
         )
 
 
-def _said(event: Event, hosts: tuple[str, ...]) -> str:
+def _describe(event: Event, hosts: tuple[str, ...]) -> str:
     verb = a.WORDS[type(event.action)]
     whom = ", ".join(hosts[:4]) + (f" and {len(hosts) - 4} more" if len(hosts) > 4 else "")
     return f"{verb} {whom}" if whom and not isinstance(event.action, a.Heal) else verb

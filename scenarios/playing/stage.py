@@ -6,7 +6,8 @@ names that the script gives them. Times are seconds since the meshes were formed
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv6Network
 from typing import Protocol
@@ -76,6 +77,12 @@ class Seen:
     leader: str | None
 
 
+def most_followed(views: Iterable[Seen | None]) -> tuple[str | None, int]:
+    """The leader that most daemons follow, and their number."""
+    votes = Counter(view.leader for view in views if view is not None and view.leader is not None)
+    return min(votes.items(), key=lambda each: (-each[1], each[0]), default=(None, 0))
+
+
 @dataclass(frozen=True, slots=True)
 class Way:
     """The path of a packet."""
@@ -88,7 +95,7 @@ class Way:
 
 
 class Observer(Protocol):
-    """Is told at once about things that can only be observed when they happen."""
+    """Callbacks for events that polling would miss."""
 
     def changed_mind(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
@@ -100,7 +107,7 @@ class Observer(Protocol):
         """A packet would go in a circle."""
 
     def noticed(self, host: str, what: str) -> None:
-        """Something happened that a person would be told: a refusal or an alarm."""
+        """A daemon has reported a refusal or an alarm."""
 
 
 class Stage(Protocol):
@@ -144,13 +151,13 @@ class Stage(Protocol):
         """The paths of packets between these pairs of hosts, all at the same time. Hosts between the ends may be left
         out."""
 
-    def whole_ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
         """The same with all hosts that relay the packets."""
 
     def path(self, sender: str, to: str) -> str:
         """How `sender` reaches `to`, as its daemon shows it to people: `direct`, `relay`, `tcp` or `none`."""
 
-    def ways_out(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
         """The paths of packets to a network behind a member, as far as this world has hosts. A packet has arrived if
         the last host sends it out of this world."""
 

@@ -6,6 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
+from scenarios.playing.stage import Act
+from scenarios.script import actions as a
+
 Pair = tuple[str, str]
 Send = Callable[[str, str, Callable[[], None]], None]
 """Sends a packet from one host to another, and calls the function when the answer arrives."""
@@ -38,13 +41,21 @@ class Traffic:
         self._patience = patience
         self._streams: dict[int, dict[Pair, _Stream]] = {}
         self._worst: tuple[float, str] = (0.0, "there was no traffic")
+        self._of_event: dict[int, int] = {}
         self._count = 0
+
+    def do(self, act: Act, action: a.Traffic) -> None:
+        """Begin or end the traffic of an event."""
+        if act.undo:
+            self.end(self._of_event.pop(id(action), 0))
+        else:
+            self._of_event[id(action)] = self.begin(tuple(zip(act.sides[0], act.sides[1], strict=True)), action.each)
 
     def begin(self, pairs: tuple[Pair, ...], each: float) -> int:
         self._count += 1
         every = max(each, LEAST)
         self._streams[self._count] = {pair: _Stream(every, self._clock()) for pair in pairs}
-        self._go(self._count, every)
+        self._send_round(self._count, every)
         return self._count
 
     def end(self, number: int) -> None:
@@ -59,12 +70,12 @@ class Traffic:
                 self._note_silence(pair, stream)
         return self._worst
 
-    def _go(self, number: int, every: float) -> None:
+    def _send_round(self, number: int, every: float) -> None:
         if number not in self._streams:
             return
         for pair, stream in self._streams[number].items():
             self._send(*pair, partial(self._answered, pair, stream, self._clock()))
-        self._later(every, partial(self._go, number, every))
+        self._later(every, partial(self._send_round, number, every))
 
     def _answered(self, pair: Pair, stream: _Stream, sent: float) -> None:
         if stream.ended or sent < stream.answered:

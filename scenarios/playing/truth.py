@@ -15,10 +15,10 @@ from scenarios.script.model import Begins, Script
 
 SETTLES = 5.0
 """seconds after a host or its link came back for which others may still think the host dead."""
-FINDS_OTHERS = 5.0
+CLIENT_FAILOVER = 5.0
 """additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
-WAKES = 10.0
-"""seconds after a host stood still for which its own beliefs do not count."""
+WAKE_GRACE = 10.0
+"""seconds after a pause for which its own beliefs do not count."""
 
 
 class Standing(Enum):
@@ -30,7 +30,7 @@ class Standing(Enum):
 
 _ENDED = frozenset({Standing.DOWN, Standing.OFF})
 _ALIVE = frozenset({Standing.UP, Standing.PAUSED})
-_MAKES: dict[type[a.Action], tuple[frozenset[Standing], Standing]] = {
+_TRANSITIONS: dict[type[a.Action], tuple[frozenset[Standing], Standing]] = {
     a.Start: (_ENDED, Standing.UP),
     a.Resume: (frozenset({Standing.PAUSED}), Standing.UP),
     a.Stop: (frozenset({Standing.UP}), Standing.DOWN),
@@ -44,14 +44,14 @@ _MAKES: dict[type[a.Action], tuple[frozenset[Standing], Standing]] = {
 class Truth:
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
         """`patience` stretches the times for which others may still be wrong."""
-        self._settles, self._wakes = SETTLES * patience, WAKES * patience
-        self._finds_others = FINDS_OTHERS * patience
+        self._settles, self._wake_grace = SETTLES * patience, WAKE_GRACE * patience
+        self._client_failover = CLIENT_FAILOVER * patience
         self.groups = {name: group.name for name, group in script.names(nodes)}
         self.roles = {name: group.role for name, group in script.names(nodes)}
         self.hosts = tuple(self.groups)
         self.bridges: dict[str, tuple[str, ...]] = {}
         """The meshes that each bridge connects, by host."""
-        self._first = next(iter(script.meshes))
+        self._mesh = script.mesh
         self.members: dict[str, set[str]] = {mesh: set() for mesh in script.meshes}
         self.standing: dict[str, Standing] = {}
         for name, group in script.names(nodes):
@@ -63,14 +63,14 @@ class Truth:
         self.sides: dict[str, int] = {}
         """The side of each host in a partition. Empty if there is none."""
         self.mute: set[str] = set()
-        """Hosts that nobody hears."""
+        """Hosts whose outgoing messages are dropped."""
         self._deaf: set[str] = set()
-        """Hosts that hear nobody."""
+        """Hosts whose incoming messages are dropped."""
         self._cut: set[str] = set()
         """Hosts whose link is down for a moment."""
         self._lost: set[str] = set()
         """Hosts that lose all messages in both directions."""
-        self._told_to_end: dict[str, bool] = {}
+        self._pending_stops: dict[str, bool] = {}
         """Paused hosts that will stop as soon as they are resumed, and whether they are then started again."""
         self.copies: dict[str, str] = {}
         """Hosts that run with a copy of another host's state, and that other host."""
@@ -83,7 +83,7 @@ class Truth:
         self._returned: dict[str, float] = {}
         """When each host last came back, so that the others have to notice that it is alive."""
         self._began: dict[str, float] = {}
-        """When each host last began to hear the others."""
+        """When each host last began to receive from the others."""
         self._woke: dict[str, float] = {}
 
     # Events.
@@ -92,8 +92,8 @@ class Truth:
         """Take in an action that was carried out."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
-        for host in act.hosts if verb in _MAKES else ():
-            self._befalls(host, verb, now)
+        for host in act.hosts if verb in _TRANSITIONS else ():
+            self._apply_to_host(host, verb, now)
         match action:
             case a.Partition():
                 # Hosts that were on different sides of an earlier partition may be on the same side now. Clients may be
@@ -122,36 +122,36 @@ class Truth:
             case a.Clock(jump=jump):
                 self._jump(act.hosts, jump, now)
             case a.Join(mesh=mesh):
-                self.members[mesh or self._first].update(act.hosts)
+                self.members[self._mesh(mesh)].update(act.hosts)
                 for host in act.hosts:
                     self._certified.pop(host, None)
                     self._returned[host] = self._began[host] = now
             case a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
-                self.members[mesh or self._first].difference_update(act.hosts)
+                self.members[self._mesh(mesh)].difference_update(act.hosts)
 
-    def _befalls(self, host: str, verb: type[a.Action], now: float) -> None:
-        before, after = _MAKES[verb]
+    def _apply_to_host(self, host: str, verb: type[a.Action], now: float) -> None:
+        before, after = _TRANSITIONS[verb]
         if self.standing[host] is Standing.PAUSED and verb is a.Stop:
-            self._told_to_end.setdefault(host, False)
-        elif host in self._told_to_end and verb is a.Start:
-            self._told_to_end[host] = True
+            self._pending_stops.setdefault(host, False)
+        elif host in self._pending_stops and verb is a.Start:
+            self._pending_stops[host] = True
         elif self.standing[host] in before:
-            again = self._told_to_end.pop(host, None)
+            again = self._pending_stops.pop(host, None)
             if again is None or verb is not a.Resume:
-                self._becomes(host, after, now)
+                self._set_state(host, after, now)
                 return
-            self._becomes(host, Standing.DOWN, now)
+            self._set_state(host, Standing.DOWN, now)
             if again:
-                self._becomes(host, Standing.UP, now)
+                self._set_state(host, Standing.UP, now)
 
-    def _becomes(self, host: str, standing: Standing, now: float) -> None:
+    def _set_state(self, host: str, standing: Standing, now: float) -> None:
         before = self.standing[host]
         if host in self.copies and before in _ALIVE:
             # Nobody knows which of the two was reached until now.
             self._returned[self.copies[host]] = self._began[self.copies[host]] = now
         if standing is Standing.UP and before is not Standing.UP:
             self._returned[host] = now
-            # A host that stood still has to notice this, and must not think others dead because of it.
+            # A host that was paused has to notice this, and must not think others dead because of it.
             (self._woke if before is Standing.PAUSED else self._began)[host] = now
         self.standing[host] = standing
 
@@ -189,7 +189,7 @@ class Truth:
 
     def _takes(self, host: str) -> float:
         """The seconds after its return until others know that a host is back, and it knows which of them are alive."""
-        return self._settles + (self._finds_others if self.roles[host] == "client" else 0.0)
+        return self._settles + (self._client_failover if self.roles[host] == "client" else 0.0)
 
     def heard(self, host: str) -> bool:
         return self.running(host) and host not in self.mute
@@ -199,23 +199,23 @@ class Truth:
         other."""
         return any(one == host and self.standing[copy] in _ALIVE for copy, one in self.copies.items())
 
-    def loose(self, host: str) -> bool:
+    def is_cut_off(self, host: str) -> bool:
         """Whether the link of a host is cut, at least in one direction. Then its beliefs need not be right."""
         return any(host in those for those in (self.mute, self._deaf, self._cut, self._lost))
 
     def uncertain(self) -> frozenset[str]:
-        """Hosts that may be thought dead or alive: they hear nobody, or their link is down for a while."""
+        """Hosts that may be thought dead or alive: they receive nothing, or their link is down for a while."""
         return frozenset(self._deaf | self._cut | self._lost)
 
     def are_in(self, mesh: str, hosts: tuple[str, ...]) -> bool:
         """Whether all of these hosts are members of a mesh. An empty name means the first mesh."""
-        return self.members[mesh or self._first].issuperset(hosts)
+        return self.members[self._mesh(mesh)].issuperset(hosts)
 
     def have_been_in(self, mesh: str, hosts: tuple[str, ...]) -> bool:
         """Whether one of these hosts is a member, or was one until its certificate expired."""
-        return any(host in self.members[mesh or self._first] or host in self._certified for host in hosts)
+        return any(host in self.members[self._mesh(mesh)] or host in self._certified for host in hosts)
 
-    def those_running(self, mesh: str) -> list[str]:
+    def running_members(self, mesh: str) -> list[str]:
         """The members whose daemon is up."""
         members = self.members[mesh]
         return [host for host in self.hosts if host in members and self.running(host)]
@@ -240,7 +240,7 @@ class Truth:
         recently."""
         if self.standing[subject] is not Standing.UP or not self.together(subject, by):
             return True
-        if self.standing[by] is not Standing.UP or self.loose(subject) or self.loose(by):
+        if self.standing[by] is not Standing.UP or self.is_cut_off(subject) or self.is_cut_off(by):
             return True
         if self.doubled(subject) or self.doubled(by):
             return True
@@ -248,7 +248,7 @@ class Truth:
         return now <= max(back)
 
     def counts(self, host: str, now: float) -> bool:
-        """Whether the beliefs of a host should be right: it is up, its link is good, and it did not stand still a
+        """Whether the beliefs of a host should be right: it is up, its link is good, and it was not paused a
         moment ago."""
-        sound = self.running(host) and not self.loose(host) and not self.doubled(host)
-        return sound and now > self._woke.get(host, -inf) + self._wakes
+        sound = self.running(host) and not self.is_cut_off(host) and not self.doubled(host)
+        return sound and now > self._woke.get(host, -inf) + self._wake_grace

@@ -29,7 +29,7 @@ class Verdict:
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class PlayedEvent:
     """An event that happened."""
 
     at: float
@@ -46,16 +46,16 @@ class Play:
 
     seconds: float
     verdicts: tuple[Verdict, ...]
-    done: tuple[Done, ...]
+    done: tuple[PlayedEvent, ...]
     hosts: tuple[str, ...]
     sent: Mapping[str, tuple[int, int]]
     """The messages and bytes that each host has sent since the meshes were formed and quiet."""
     seen: Mapping[str, Any]
-    """The record of `Witnesses`, as JSON values."""
+    """The record of `Observations`, as JSON values."""
     marks: tuple[str, ...]
     """For each full second and for the end, a digest of everything that had happened by then."""
     story: Mapping[str, Any]
-    """The record of `Story`, as JSON values."""
+    """The record of `TimeSeries`, as JSON values."""
 
     @property
     def held(self) -> bool:

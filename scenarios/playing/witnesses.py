@@ -1,5 +1,4 @@
-"""Records what daemons come to believe about each other, and when. It is used by the checks and in the record of a
-run."""
+"""Records when daemons think each other dead or alive, for the checks and for the record of a run."""
 
 from __future__ import annotations
 
@@ -26,7 +25,7 @@ class FalseDeath:
         return f"{self.by} thought {self.subject} dead at {self.at:.2f} s in {self.mesh}"
 
 
-class Witnesses:
+class Observations:
     """An `Observer`."""
 
     def __init__(self, truth: Truth) -> None:

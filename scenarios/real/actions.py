@@ -18,7 +18,7 @@ from scenarios.script.invitations import Invitations
 from smeg.errors import Problem
 
 
-class Scene(Protocol):
+class StageParts(Protocol):
     """The parts of the stage that the verbs need."""
 
     hosts: dict[str, RealHost]
@@ -36,11 +36,10 @@ class Scene(Protocol):
 
 
 class RealActions:
-    def __init__(self, stage: Scene) -> None:
+    def __init__(self, stage: StageParts) -> None:
         self._stage = stage
         self._invitations = Invitations[dict[str, str]]()
         """An invitation consists of one token for each role."""
-        self._streams: dict[int, int] = {}
         self._clocks: dict[str, float] = {}
         """By host: the seconds by which its wall clock is ahead."""
 
@@ -72,10 +71,10 @@ class RealActions:
                     link.mute, link.deaf = not receiving or link.mute, receiving or link.deaf
             case a.Loss(share):
                 for name in act.hosts:
-                    links.by_name[self._link(name)].losses["deed"] = 0.0 if act.undo else share
+                    links.by_name[self._link(name)].losses["fault"] = 0.0 if act.undo else share
             case a.Delay(by):
                 for name in act.hosts:
-                    links.by_name[self._link(name)].delays["deed"] = 0.0 if act.undo else by
+                    links.by_name[self._link(name)].delays["fault"] = 0.0 if act.undo else by
             case a.Invite():
                 called = self._stage.mesh(action.mesh)
                 self._invitations.asked_for(called)
@@ -87,15 +86,14 @@ class RealActions:
             case a.Evict(_, mesh) | a.MakeAdmin(_, mesh):
                 founder, command = self._stage.founder(mesh), "evict" if isinstance(action, a.Evict) else "admin-add"
                 for name in act.hosts:
-                    self._ask(founder, lambda answer: None, command, mesh=self._stage.mesh(mesh), node=name)
+                    self._ask(founder, command, mesh=self._stage.mesh(mesh), node=name)
                 return
             case a.Rules(allow, mesh):
-                asked = {"mesh": self._stage.mesh(mesh), "text": RULES[allow], "replace": True}
                 admin = self._stage.hosts[act.hosts[0]] if act.hosts else self._stage.founder(mesh)
-                self._ask(admin, lambda answer: None, "rules-apply", **asked)
+                self._ask(admin, "rules-apply", mesh=self._stage.mesh(mesh), text=RULES[allow], replace=True)
                 return
             case a.Traffic():
-                self._traffic(act, action)
+                self._stage.traffic.do(act, action)
                 return
             case a.CopyState():
                 original = self._stage.hosts[original_of(act)]
@@ -119,13 +117,13 @@ class RealActions:
             case a.Stop():
                 host.end()
             case a.Kill():
-                host.die()
+                host.kill_daemon()
             case a.PowerOff():
                 host.lose_power()
             case a.Pause() if not undo:
-                host.stand_still()
+                host.pause()
             case a.Pause() | a.Resume():
-                host.go_on()
+                host.resume()
             case a.Flap():
                 self._stage.underlay.cut(host.edge.link, "up" if undo else "down")
             case a.Roam() | a.NatRebind():
@@ -140,7 +138,7 @@ class RealActions:
             case a.CorruptState():
                 host.corrupt()
             case a.Leave(_, mesh):
-                self._ask(host, lambda answer: None, "leave-mesh", mesh=self._stage.mesh(mesh))
+                self._ask(host, "leave-mesh", mesh=self._stage.mesh(mesh))
             case a.Advertise():
                 host.reach(reached=True)
             case a.Withdraw():
@@ -150,7 +148,9 @@ class RealActions:
 
     # Meshes.
 
-    def _ask(self, host: RealHost, then: Callable[[Answer], None], command: str, **arguments: object) -> None:
+    def _ask(
+        self, host: RealHost, command: str, then: Callable[[Answer], None] = lambda _: None, **arguments: object
+    ) -> None:
         """Send a request to a daemon. A refusal is reported to the observer."""
 
         def answered(answer: Answer) -> None:
@@ -174,21 +174,13 @@ class RealActions:
                 then(tokens if len(tokens) == len(roles) else None)
 
         for role in roles:
-            self._ask(founder, partial(made, role), "invite", mesh=called, uses=uses, role=role, expires=round(expires))
+            self._ask(founder, "invite", partial(made, role), mesh=called, uses=uses, role=role, expires=round(expires))
 
     def _join(self, act: Act, action: a.Join) -> None:
         def join(tokens: dict[str, str]) -> None:
             for name in act.hosts:
                 host = self._stage.hosts[name]
-                self._ask(host, lambda answer: None, "join-mesh", token=tokens[host.group.role])
+                self._ask(host, "join-mesh", token=tokens[host.group.role])
 
         if not self._invitations.use(self._stage.mesh(action.mesh), join):
             self._invite(action.mesh, len(act.hosts), a.AN_HOUR, lambda tokens: join(tokens) if tokens else None)
-
-    def _traffic(self, act: Act, action: a.Traffic) -> None:
-        traffic = self._stage.traffic
-        if act.undo:
-            traffic.end(self._streams.pop(id(action), 0))
-            return
-        pairs = tuple(zip(act.sides[0], act.sides[1], strict=True))
-        self._streams[id(action)] = traffic.begin(pairs, action.each)

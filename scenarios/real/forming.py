@@ -9,7 +9,7 @@ from functools import partial
 
 from scenarios.real.consoles import Answer
 from scenarios.real.players import RealHost
-from scenarios.script.model import Begins, Group, Script
+from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
 STARTS = 60.0
@@ -21,10 +21,9 @@ Wait = Callable[[float, str, Callable[[], bool]], None]
 Raises `LocalError`."""
 
 
-class Forming:
-    def __init__(self, script: Script, groups: Mapping[str, Group], hosts: Mapping[str, RealHost], wait: Wait) -> None:
+class MeshBuilder:
+    def __init__(self, script: Script, hosts: Mapping[str, RealHost], wait: Wait) -> None:
         self._script = script
-        self._groups = groups
         self._hosts = hosts
         self._wait = wait
 
@@ -37,27 +36,23 @@ class Forming:
 
             def answered(name: str, answer: Answer, up: set[str] = up) -> None:
                 if isinstance(answer, Problem):
-                    self._hosts[name].eyes.ask(partial(answered, name), "status")
+                    self._hosts[name].polling.ask(partial(answered, name), "status")
                 else:
                     up.add(name)
 
             for host in some:
                 host.begin()
-                host.eyes.ask(partial(answered, host.name), "status")
+                host.polling.ask(partial(answered, host.name), "status")
             self._wait(STARTS, f"{len(some)} daemons answer", lambda: len(up) == len(some))  # noqa: B023
 
-    def form_meshes(self) -> dict[str, RealHost]:
+    def form_meshes(self, nodes: int) -> dict[str, RealHost]:
         """Let the hosts make and join the meshes of the script. Returns the founder of each mesh. Raises
         `LocalError`."""
         founders: dict[str, RealHost] = {}
         done: list[str] = []
         expected = 0
         for mesh in self._script.meshes:
-            hosts = [self._hosts[name] for name, group in self._groups.items() if mesh in self._script.meshes_of(group)]
-            # The founder has to be a peer that is up.
-            founder, *others = sorted(
-                hosts, key=lambda host: (host.group.role == "client", host.group.begins is Begins.OFF)
-            )
+            founder, *others = (self._hosts[name] for name in self._script.first_members(mesh, nodes))
             founders[mesh] = founder
             expected += 1 + len(others)
             self._form(mesh, founder, others, done)
@@ -66,7 +61,7 @@ class Forming:
 
     def _form(self, mesh: str, founder: RealHost, others: Sequence[RealHost], done: list[str]) -> None:
         grant: dict[str, object] = {}
-        if any(group.advertises for group in self._groups.values()):
+        if any(group.advertises for group in self._script.hosts):
             grant = {"exit": True, "prefixes": ["::/0"]}
         by_role: dict[str, list[RealHost]] = {}
         for host in others:

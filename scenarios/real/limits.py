@@ -85,8 +85,7 @@ def _only_clients(script: Script, selection: Selection) -> bool:
 
 
 def needs_slow_links(script: Script) -> bool:
-    delays = any(isinstance(event.action, a.Delay | a.Reorder) for event in script.timeline)
-    return delays or any(group.latency for group in script.hosts)
+    return script.uses(a.Delay, a.Reorder) or any(group.latency for group in script.hosts)
 
 
 def _impossible(event: Event, able: Abilities) -> str:

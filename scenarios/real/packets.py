@@ -139,7 +139,7 @@ class RealPackets:
         names = {address: name for (name, _), address in self.addresses.items()}
         return [names.get(address, address) for address in addresses]
 
-    def where_packets_went_around(self) -> list[str]:
+    def hosts_with_loops(self) -> list[str]:
         """The hosts at which packets have ended by their hop limits since the last call."""
         found = []
         for name, host in self._hosts.items():

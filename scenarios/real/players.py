@@ -19,10 +19,10 @@ from scenarios.script.model import Group
 from smeg.errors import LocalError
 from smeg.model.load_sharing import DEFAULT
 
-ENDING_AGAIN = 0.1
+RESTART_POLL = 0.1
 """seconds between two checks whether a daemon that is to be restarted has ended."""
 CLOCK = f"{HOME}/clock"
-MISLED = f"{HOME}/misled"
+FAKE_CLOCK = f"{HOME}/fake_clock"
 STATE = f"{HOME}/state"
 DISK = "8m"
 """The size of a disk that may become full."""
@@ -54,13 +54,13 @@ class RealHost:
         self.largest = 0.0
         """The most memory that a daemon of this host ever took, in MiB."""
         run = self.host.folder.parent
-        self.eyes = Console(reactor, run / "smegmesh" / "control.sock", 5.0 * patience)
+        self.polling = Console(reactor, run / "smegmesh" / "control.sock", 5.0 * patience)
         self.hands = Console(reactor, run / "smegmesh" / "control.sock", 60.0 * patience)
         self.pinger: Pinger | None = None
 
     # Before the daemon runs.
 
-    def prepare(self, settings: Mapping[str, object], misled: bool, may_fill: bool, roams: bool = False) -> None:
+    def prepare(self, settings: Mapping[str, object], fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
         """Write the configuration, and prepare what the script's faults need. `roams`: whether the daemon has to find
         its addresses itself."""
         self._roams = roams
@@ -81,19 +81,25 @@ class RealHost:
         if may_fill:
             self.host.run(["mkdir", "-p", "-m", "700", STATE])
             self.host.run(["mount", "-t", "tmpfs", "-o", f"size={DISK},mode=700", "tmpfs", STATE])
-        if misled:
+        if fake_clock:
             self.set_clock(0.0, 1.0)
-            (self.host.folder / "misled").mkdir()
-            (self.host.folder / "misled" / "sitecustomize.py").write_text(SITECUSTOMIZE.format(path=CLOCK))
-            self._environment = {"PYTHONPATH": MISLED}
+            (self.host.folder / "fake_clock").mkdir()
+            (self.host.folder / "fake_clock" / "sitecustomize.py").write_text(SITECUSTOMIZE.format(path=CLOCK))
+            self._environment = {"PYTHONPATH": FAKE_CLOCK}
         self.pinger = Pinger(self._reactor, self.host, PROBE_PORT if self.group.advertises else None)
 
     def _configure(self, group: Group) -> None:
-        keys = {"name": self.called, "stateDir": STATE, "role": group.role, **self._leads(group), **self._settings}
+        keys = {
+            "name": self.called,
+            "stateDir": STATE,
+            "role": group.role,
+            **self._routing_keys(group),
+            **self._settings,
+        }
         text = "".join(f"{key}: {json.dumps(value)}\n" for key, value in keys.items())
         (self.host.folder / "node.yaml").write_text(text)
 
-    def _leads(self, group: Group) -> dict[str, object]:
+    def _routing_keys(self, group: Group) -> dict[str, object]:
         keys: dict[str, object] = {} if self._roams else {"publicEndpoint": self._endpoints()}
         if group.role == "peer":
             keys["forwarding"] = "host"
@@ -127,7 +133,7 @@ class RealHost:
             return
         if self._ending and self.daemon is not None and self.daemon.running:
             self._again = True
-            self._reactor.call(ENDING_AGAIN, self._begin_again)
+            self._reactor.call(RESTART_POLL, self._begin_again)
             return
         self._ending = self._again = self.paused = False
         if self.off:
@@ -146,7 +152,7 @@ class RealHost:
             self._ending = True
             self.daemon.interrupt()
 
-    def die(self) -> None:
+    def kill_daemon(self) -> None:
         self._ending = self._again = self.paused = False
         if self.daemon is not None:
             self.daemon.kill9()
@@ -156,16 +162,16 @@ class RealHost:
         """The host is silent at once, and keeps only its disk."""
         self._plug("down")
         self.off = True
-        self.die()
+        self.kill_daemon()
         for interface in self.interfaces():
             self.host.run(["ip", "link", "delete", interface], check=False)
 
-    def stand_still(self) -> None:
+    def pause(self) -> None:
         if self.up and self.daemon is not None:
             self.paused = True
             self.daemon.stall()
 
-    def go_on(self) -> None:
+    def resume(self) -> None:
         if self.paused and self.daemon is not None:
             self.paused = False
             self.daemon.resume()
@@ -243,17 +249,17 @@ class RealHost:
         """Become a copy of another host, but keep the address. Raises `LocalError` while the daemon is up."""
         if self.daemon is not None and self.daemon.running:
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
-        self.die()
+        self.kill_daemon()
         state = self.host.folder / "state"
         for old in state.iterdir() if state.exists() else ():
             shutil.rmtree(old) if old.is_dir() else old.unlink()
         # The copy has to show the state at a single moment, so the other daemon is stopped meanwhile.
-        stands = other.up and not other.paused
-        if stands:
-            other.stand_still()
+        pauses = other.up and not other.paused
+        if pauses:
+            other.pause()
         shutil.copytree(other.host.folder / "state", state, dirs_exist_ok=True)
-        if stands:
-            other.go_on()
+        if pauses:
+            other.resume()
         self.called, self._settings = other.called, other._settings
         self._configure(other.group)
         if other.group.advertises:

@@ -17,7 +17,7 @@ from scenarios.playing.stage import Act, Limit, Observer, Seen, Way
 from scenarios.playing.traffic import Traffic
 from scenarios.real.abilities import Abilities
 from scenarios.real.actions import RealActions
-from scenarios.real.forming import Forming
+from scenarios.real.forming import MeshBuilder
 from scenarios.real.hosts import World
 from scenarios.real.limits import limits, moves_peers, needs_slow_links
 from scenarios.real.nat import Nat
@@ -35,16 +35,16 @@ from smeg.model.load_sharing import DEFAULT
 MOST_HOSTS = 64
 USUAL = 12
 """hosts, unless another number is given."""
-SOMEWHERE = IPv6Address("2001:db8::1")
+INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 """The destination of packets that leave a mesh by its default route. The first address of `::/0` would be the sender's
 own."""
-REST_WITHIN = 60.0
+IDLE_TIMEOUT = 60.0
 SETTLED = 3.0
 """seconds for which everything has to be quiet. Twice as long with several meshes, or if a host advertises a
 network."""
-PATROL = 0.5
+LOOP_PROBE_INTERVAL = 0.5
 """seconds between two packets of a pair that are sent to find loops."""
-MOST_PATROLS = 200
+MAX_LOOP_PROBES = 200
 """pairs between which such packets are sent."""
 LINES = 3
 """lines from the log of a daemon that ended."""
@@ -60,11 +60,12 @@ class RealStage:
         self._logs = logs
         self._script = script
         self._groups: dict[str, Group] = dict(script.names(nodes))
+        self._nodes = nodes
         self._patience = patience
         self._able = able
         self._reactor = Reactor()
         self._world: World | None = None
-        self._rest_at = float("inf")
+        self._idle_at = float("inf")
         self._observer: Observer | None = None
         self._actions = RealActions(self)
         self._underlay: Underlay | None = None
@@ -75,14 +76,14 @@ class RealStage:
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
         sending = (self.packets.exchange, self._reactor.call, lambda: self.now, self.packets.patience)
-        self.traffic, self._patrol = Traffic(*sending), Traffic(*sending)
+        self.traffic, self._loop_probes = Traffic(*sending), Traffic(*sending)
 
     def limits(self, script: Script) -> list[Limit]:
         return limits(script, self._able)
 
     @property
     def now(self) -> float:
-        return time.monotonic() - self._rest_at
+        return time.monotonic() - self._idle_at
 
     # Setting up.
 
@@ -96,32 +97,28 @@ class RealStage:
             link = self.underlay.links.by_name[host.edge.link]
             link.delays["own"], link.losses["own"] = host.group.latency, host.group.loss
             link.without_udp = not host.group.udp
-        forming = Forming(self._script, self._groups, self.hosts, self._wait)
+        forming = MeshBuilder(self._script, self.hosts, self._wait)
         forming.start_all()
         for views in self.views.values():
             views.begin()
-        self._founders = forming.form_meshes()
+        self._founders = forming.form_meshes(self._nodes)
         self.underlay.apply()
         for host in self.hosts.values():
             if host.group.begins is Begins.OFF:
                 host.lose_power()
-        self._wait_for_rest()
-        self._look_up()
+        self._wait_until_idle()
+        self._update_addresses()
         self.packets.begin()
-        if any(isinstance(one.check, e.NoLoop) for one in self._script.expect):
+        if self._script.uses(e.NoLoop):
             pairs = tuple(permutations(self.hosts, 2))
-            self._patrol.begin(pairs[:: len(pairs) // MOST_PATROLS + 1], PATROL)
-        self._rest_at = time.monotonic()
+            self._loop_probes.begin(pairs[:: len(pairs) // MAX_LOOP_PROBES + 1], LOOP_PROBE_INTERVAL)
+        self._idle_at = time.monotonic()
 
     def _make_hosts(self, world: World, observer: Observer) -> None:
         settings: dict[str, object] = {**self._script.settings, "backend": self._able.backend}
         if any(DEFAULT in group.advertises for group in self._groups.values()):
             settings["acceptDefaults"] = True
-        acts = [event.action for event in self._script.timeline]
-        misled = any(isinstance(act, a.Clock) for act in acts)
-        queues = any(isinstance(one.check, e.Bounded) for one in self._script.expect)
-        roams = moves_peers(self._script)
-        may_fill = any(isinstance(act, a.DiskFull) for act in acts)
+        uses, roams = self._script.uses, moves_peers(self._script)
         for number, (name, group) in enumerate(self._groups.items(), 1):
             host = self.hosts[name] = RealHost(world, self._reactor, name, group, self._patience)
             shared = next((one.nat for one in self.hosts.values() if one.group is group and one.nat), None)
@@ -131,32 +128,32 @@ class RealStage:
             elif group.nat:
                 host.nat = Nat(world, host.host, f"nat{number}", number, group.ports == "kept")
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
-            host.prepare({**settings, **bridge}, misled, may_fill, roams and group.role == "peer")
-            self.views[name] = Views(self._reactor, host, observer, self._patience, queues)
+            host.prepare({**settings, **bridge}, uses(a.Clock), uses(a.DiskFull), roams and group.role == "peer")
+            self.views[name] = Views(self._reactor, host, observer, self._patience, uses(e.Bounded))
 
-    def _wait_for_rest(self) -> None:
-        led = len(self._script.meshes) > 1 or any(group.advertises for group in self._groups.values())
-        quiet = SETTLED * (2 if led else 1)
+    def _wait_until_idle(self) -> None:
+        routed = len(self._script.meshes) > 1 or any(group.advertises for group in self._groups.values())
+        quiet = SETTLED * (2 if routed else 1)
         since = time.monotonic()
 
-        def at_rest() -> bool:
+        def is_idle() -> bool:
             nonlocal since
-            if self._unrest():
+            if self._why_not_idle():
                 since = time.monotonic()
             return time.monotonic() >= since + quiet
 
-        end = time.monotonic() + REST_WITHIN * self._patience
-        while not at_rest():
+        end = time.monotonic() + IDLE_TIMEOUT * self._patience
+        while not is_idle():
             if time.monotonic() > end:
-                what = f"{self._script.name} is not at rest {REST_WITHIN * self._patience:g} s after its start"
-                raise LocalError("never-at-rest", f"{what}: {self._unrest()}", "see whether its meshes can work")
+                what = f"{self._script.name} is not at rest {IDLE_TIMEOUT * self._patience:g} s after its start"
+                raise LocalError("never-at-rest", f"{what}: {self._why_not_idle()}", "see whether its meshes can work")
             self.run(0.2)
 
-    def _unrest(self) -> str:
+    def _why_not_idle(self) -> str:
         """Describes something that is not yet as it should be before the timeline begins. Empty if everything is."""
         off = {name for name, group in self._groups.items() if group.begins is Begins.OFF}
         for mesh in self._script.meshes:
-            members = {name for name, group in self._groups.items() if mesh in self._script.meshes_of(group)}
+            members = set(self._script.first_members(mesh, self._nodes))
             known = set()
             for name in members - off:
                 seen = self.seen(name, mesh)
@@ -174,7 +171,7 @@ class RealStage:
         limit = seconds * self._patience
         end = time.monotonic() + limit
         while not self._reactor.run(0.1, until):
-            self._look_after_daemons()
+            self._check_daemons()
             if time.monotonic() > end:
                 raise LocalError("never-formed", f"not within {limit:g} s: {what}", "try again with more --patience")
 
@@ -183,12 +180,12 @@ class RealStage:
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if a daemon ends by itself."""
         self._reactor.run(seconds)
-        self._look_after_daemons()
+        self._check_daemons()
         if self._observer is not None and self.now >= 0:
-            for host in self.packets.where_packets_went_around():
+            for host in self.packets.hosts_with_loops():
                 self._observer.went_around((host, "somewhere", host))
 
-    def _look_after_daemons(self) -> None:
+    def _check_daemons(self) -> None:
         for host in self.hosts.values():
             if host.died:
                 last = " ".join(host.log().strip().splitlines()[-LINES:])
@@ -204,7 +201,7 @@ class RealStage:
     def close(self) -> None:
         """End the world, even if the logs cannot be written."""
         try:
-            self._leave_logs()
+            self._save_logs()
         except OSError as error:
             # The results of the run are worth more than the logs.
             _log.warning("cannot leave the logs of the daemons: %s", error)
@@ -215,7 +212,7 @@ class RealStage:
         if self._world is not None:
             self._world.close()
 
-    def _leave_logs(self) -> None:
+    def _save_logs(self) -> None:
         if self._logs is not None and self.hosts:
             self._logs.mkdir(parents=True, exist_ok=True)
             for name, host in self.hosts.items():
@@ -227,7 +224,7 @@ class RealStage:
         return self._underlay
 
     def mesh(self, name: str) -> str:
-        return name or next(iter(self._script.meshes))
+        return self._script.mesh(name)
 
     def founder(self, mesh: str) -> RealHost:
         return self._founders[self.mesh(mesh)]
@@ -261,27 +258,27 @@ class RealStage:
                 return str(row["via"][0]["name"])
         return None
 
-    def _look_up(self) -> None:
+    def _update_addresses(self) -> None:
         for views in self.views.values():
             for mesh, view in views.by_mesh.items():
                 for name, row in view.rows.items():
                     self.packets.addresses[name, mesh] = row["address"]
 
-    def whole_ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
-        self._look_up()
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+        self._update_addresses()
         return self.packets.trace([(sender, self.packets.address(sender, to)) for sender, to in pairs])
 
     def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
-        self._look_up()
+        self._update_addresses()
         return self.packets.deliver(pairs)
 
     def path(self, sender: str, to: str) -> str:
         rows = (view.rows[to] for view in self.views[sender].by_mesh.values() if to in view.rows)
         return next((str(row["path"]) for row in rows), "none")
 
-    def ways_out(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
-        self._look_up()
-        target = str(SOMEWHERE if SOMEWHERE in prefix else next(iter(prefix.hosts())))
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+        self._update_addresses()
+        target = str(INTERNET_ADDRESS if INTERNET_ADDRESS in prefix else next(iter(prefix.hosts())))
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.
         return [replace(way, arrived=True) for way in self.packets.trace([(sender, target) for sender in senders])]
 

@@ -19,11 +19,11 @@ from scenarios.real.players import RealHost
 from scenarios.real.reactor import Reactor
 from smeg.errors import Problem
 
-LOOK = 0.5
+POLL_INTERVAL = 0.5
 """seconds between two rounds of questions to a daemon."""
 STALE = 4.0
 """seconds after which a view is too old."""
-ANEW = 5.0
+REFRESH_AFTER = 5.0
 """seconds after which members are asked for even if nothing seems to have changed."""
 Rows = Mapping[str, Mapping[str, Any]]
 
@@ -70,7 +70,7 @@ class Views:
         self._stamp = 0.0
 
     def begin(self) -> None:
-        self._look()
+        self._poll()
 
     def forget(self) -> None:
         """Another daemon starts, so the views of the earlier one do not count."""
@@ -89,20 +89,20 @@ class Views:
 
     # A round of questions.
 
-    def _look(self) -> None:
-        self._reactor.call(LOOK, self._look)
+    def _poll(self) -> None:
+        self._reactor.call(POLL_INTERVAL, self._poll)
         if self._host.daemon is None or not self._host.daemon.running:
             self.forget()
             return
         self._host.measure()
-        if self._host.eyes.busy:
+        if self._host.polling.busy:
             return
         self._stamp = time.monotonic()
         run, number = self._since
-        self._host.eyes.ask(self._events, "events", run=run, since=number)
-        self._host.eyes.ask(self._meshes, "list-meshes")
+        self._host.polling.ask(self._events, "events", run=run, since=number)
+        self._host.polling.ask(self._meshes, "list-meshes")
         if self._queues:
-            self._host.eyes.ask(self._metrics, "metrics")
+            self._host.polling.ask(self._metrics, "metrics")
 
     def _events(self, answer: Answer) -> None:
         if isinstance(answer, Problem):
@@ -115,9 +115,9 @@ class Views:
             view = self.by_mesh.get(event["mesh"])
             if view is not None:
                 view.changed = True
-            self._happened(event["kind"], event["mesh"], event["name"], event["code"])
+            self._on_event(event["kind"], event["mesh"], event["name"], event["code"])
 
-    def _happened(self, kind: str, mesh: str, name: str, code: str) -> None:
+    def _on_event(self, kind: str, mesh: str, name: str, code: str) -> None:
         silent = self._silent.setdefault(mesh, set())
         match kind:
             case "pruned" | "daemon-down":
@@ -141,7 +141,7 @@ class Views:
         names = [row["name"] for row in answer["meshes"]]
         self.by_mesh = {name: self.by_mesh.get(name, View()) for name in names}
         for name in names:
-            self._host.eyes.ask(partial(self._digest, name), "converge", mesh=name)
+            self._host.polling.ask(partial(self._digest, name), "converge", mesh=name)
         if not names:
             self.at = self._stamp
 
@@ -154,9 +154,9 @@ class Views:
                 view.digest = ""
             return
         now = time.monotonic()
-        if answer["digest"] != view.digest or view.changed or now > view.asked_at + ANEW:
+        if answer["digest"] != view.digest or view.changed or now > view.asked_at + REFRESH_AFTER:
             view.digest, view.changed, view.asked_at = answer["digest"], False, now
-            self._host.eyes.ask(partial(self._members, mesh), "members", mesh=mesh)
+            self._host.polling.ask(partial(self._members, mesh), "members", mesh=mesh)
         else:
             self.at = self._stamp
 

@@ -7,8 +7,8 @@ from math import ceil, floor
 
 from scenarios.reports.markup import number, seconds, tag, volume, words
 from scenarios.reports.minds import delays
-from scenarios.reports.run import Led, Told
-from scenarios.reports.strips import LEFT, LONG, place, steps, strip
+from scenarios.reports.run import MeshSample, RunData
+from scenarios.reports.strips import LEFT, LONG, steps, strip, x_of
 
 RIBBON = 24
 PLOT = 96
@@ -17,20 +17,20 @@ MOST_EVENTS = 6
 Point = tuple[float, float]
 
 
-def leaders(told: Told) -> str:
+def leaders(run: RunData) -> str:
     """A row for each mesh, with a bar for each time in which the same host leads."""
     ribbons = "".join(
-        _ribbon(told, mesh, row) for row, mesh in enumerate(told.meshes[:MOST_MESHES])
+        _ribbon(run, mesh, row) for row, mesh in enumerate(run.meshes[:MOST_MESHES])
     )  # fmt: skip
-    height = RIBBON * min(MOST_MESHES, len(told.meshes)) + 4
-    return strip(told, "leaders", height, ribbons, "The leader of each mesh")
+    height = RIBBON * min(MOST_MESHES, len(run.meshes)) + 4
+    return strip(run, "leaders", height, ribbons, "The leader of each mesh")
 
 
-def _ribbon(told: Told, mesh: str, row: int) -> str:
+def _ribbon(run: RunData, mesh: str, row: int) -> str:
     colours: dict[str, int] = {}
     found = tag("text", words(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
-    for leader, begin, end in _reigns(told, row):
-        left, right = place(told, begin), place(told, end)
+    for leader, begin, end in _terms(run, row):
+        left, right = x_of(run, begin), x_of(run, end)
         name = leader or "nobody"
         kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
         inside = tag("title", words(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
@@ -42,82 +42,82 @@ def _ribbon(told: Told, mesh: str, row: int) -> str:
     return found
 
 
-def _reigns(told: Told, mesh: int) -> Iterable[tuple[str | None, float, float]]:
-    since, leader = 0.0, told.samples[0].meshes[mesh].leader
-    for sample in told.samples[1:]:
+def _terms(run: RunData, mesh: int) -> Iterable[tuple[str | None, float, float]]:
+    since, leader = 0.0, run.samples[0].meshes[mesh].leader
+    for sample in run.samples[1:]:
         if sample.meshes[mesh].leader != leader:
             yield leader, since, sample.at
             since, leader = sample.at, sample.meshes[mesh].leader
-    yield leader, since, told.span
+    yield leader, since, run.span
 
 
-def alive(told: Told) -> str:
+def alive(run: RunData) -> str:
     """How many members are up, and how many are thought alive by the members that are up."""
 
-    def total(of: Callable[[Led], int]) -> list[Point]:
-        return [(sample.at, float(sum(map(of, sample.meshes)))) for sample in told.samples]
+    def total(of: Callable[[MeshSample], int]) -> list[Point]:
+        return [(sample.at, float(sum(map(of, sample.meshes)))) for sample in run.samples]
 
-    up, least, most = total(lambda led: led.running), total(lambda led: led.least), total(lambda led: led.most)
+    up, least, most = total(lambda mesh: mesh.running), total(lambda mesh: mesh.least), total(lambda mesh: mesh.most)
     values = [value for line in (up, least, most) for _, value in line]
     low, high = min(values), max(values)
     # If most members are alive, the axis does not begin at 0. Then one lost member of a thousand can be seen.
     bottom = max(0.0, low - max(1.0, (high - low) * 0.25)) if low > high / 2 else 0.0
-    scale = _Scale(told, bottom, high + max(0.5, (high - bottom) * 0.06))
+    scale = _Scale(run, bottom, high + max(0.5, (high - bottom) * 0.06))
     band = scale.path(most) + "L" + scale.path(list(reversed(least)))[1:] + "Z"
     inside = scale.rules(lambda value: number(value))
     inside += tag("path", d=band, class_="band") + tag(
-        "path", d=scale.path(total(lambda led: led.middle)), class_="thought"
+        "path", d=scale.path(total(lambda mesh: mesh.middle)), class_="thought"
     )
     inside += tag("path", d=scale.stairs(up), class_="up")
-    return strip(told, "alive", PLOT, inside, "How many members were up, and how many were thought alive")
+    return strip(run, "alive", PLOT, inside, "How many members were up, and how many were thought alive")
 
 
-def traffic(told: Told) -> str:
+def traffic(run: RunData) -> str:
     """Bytes and messages per second: of all hosts, of an average one, and of the one that sent most."""
-    lasted = [(one.at - before.at, one) for before, one in zip(told.samples, told.samples[1:], strict=False)]
+    lasted = [(one.at - before.at, one) for before, one in zip(run.samples, run.samples[1:], strict=False)]
     lasted = [(took, one) for took, one in lasted if took > 0]
     if not lasted:
         return ""
-    hosts = max(1, len(told.hosts))
+    hosts = max(1, len(run.hosts))
     volumes = [(one.at, one.volume / took) for took, one in lasted]
     counts = [(one.at, one.messages / took) for took, one in lasted]
     busiest = [(one.at, float(one.busiest)) for _, one in lasted]
     return "".join((
-        _amounts(told, "volume", volumes, volume, f"bytes a second of all {hosts} hosts"),
-        _amounts(told, "each", [(at, value / hosts) for at, value in volumes], volume,
+        _amounts(run, "volume", volumes, volume, f"bytes a second of all {hosts} hosts"),
+        _amounts(run, "each", [(at, value / hosts) for at, value in volumes], volume,
                  "bytes a second of one host, and of the one that sent most", busiest),
-        _amounts(told, "count", counts, lambda value: f"{value:,.0f}", "messages a second of all hosts"),
+        _amounts(run, "count", counts, lambda value: f"{value:,.0f}", "messages a second of all hosts"),
     ))  # fmt: skip
 
 
 def _amounts(
-    told: Told, name: str, line: Sequence[Point], say: Callable[[float], str], what: str, other: Sequence[Point] = ()
+    run: RunData, name: str, line: Sequence[Point], say: Callable[[float], str], what: str, other: Sequence[Point] = ()
 ) -> str:
     most = max(value for _, value in (*line, *other))
-    scale = _Scale(told, 0.0, max(1.0, most * 1.08))
-    area = f"M{place(told, line[0][0]):.1f} {PLOT}L{scale.path(line)[1:]}V{PLOT}Z"
+    scale = _Scale(run, 0.0, max(1.0, most * 1.08))
+    area = f"M{x_of(run, line[0][0]):.1f} {PLOT}L{scale.path(line)[1:]}V{PLOT}Z"
     inside = scale.rules(say) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
     if other:
         inside += tag("path", d=scale.path(other), class_="busiest")
-    return tag("figcaption", words(what)) + strip(told, name, PLOT, inside, what)
+    return tag("figcaption", words(what)) + strip(run, name, PLOT, inside, what)
 
 
 class _Scale:
     """Converts times and values to positions in a chart."""
 
-    def __init__(self, told: Told, low: float, high: float) -> None:
-        self._told, self._low, self._high = told, low, high
+    def __init__(self, run: RunData, low: float, high: float) -> None:
+        self._run, self._low, self._high = run, low, high
 
     def y(self, value: float) -> float:
         return PLOT * (1 - (value - self._low) / (self._high - self._low))
 
     def path(self, points: Iterable[Point]) -> str:
-        return "M" + "L".join(f"{place(self._told, at):.1f} {self.y(value):.1f}" for at, value in points)
+        return "M" + "L".join(f"{x_of(self._run, at):.1f} {self.y(value):.1f}" for at, value in points)
 
     def stairs(self, points: Sequence[Point]) -> str:
         first, *rest = points
-        begun = f"M{place(self._told, first[0]):.1f} {self.y(first[1]):.1f}"
-        return begun + "".join(f"H{place(self._told, at):.1f}V{self.y(value):.1f}" for at, value in rest)
+        begun = f"M{x_of(self._run, first[0]):.1f} {self.y(first[1]):.1f}"
+        return begun + "".join(f"H{x_of(self._run, at):.1f}V{self.y(value):.1f}" for at, value in rest)
 
     def rules(self, say: Callable[[float], str]) -> str:
         step = steps(self._high - self._low, 4)[1]
@@ -130,10 +130,10 @@ class _Scale:
         )
 
 
-def spread(told: Told) -> list[str]:
+def spread(run: RunData) -> list[str]:
     """For each event in which hosts went down: how soon the other members knew of it."""
     said = []
-    for name, pairs, times in delays(told)[:MOST_EVENTS]:
+    for name, pairs, times in delays(run)[:MOST_EVENTS]:
         known = len(times) / pairs
         words = f"half of the members knew it after {number(times[pairs // 2])} s, " if known > 0.5 else ""
         words += f"the last after {number(times[-1])} s" if known >= 1 else f"{known:.0%} in the end"

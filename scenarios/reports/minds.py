@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from scenarios.playing.truth import Standing
-from scenarios.reports.run import Told
+from scenarios.reports.run import RunData
 
 COLUMNS = 960
 MOST_ROWS = 440
@@ -34,8 +34,8 @@ class Raster:
     """Hosts that have no row, because they were up all the time and nobody thought otherwise."""
 
 
-def raster(told: Told, columns: int = COLUMNS) -> Raster:
-    minds = _Minds(told, columns)
+def raster(run: RunData, columns: int = COLUMNS) -> Raster:
+    minds = _Beliefs(run, columns)
     rows = minds.rows()
     few = len(rows) <= MOST_NAMED
     shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < columns}
@@ -47,16 +47,16 @@ def raster(told: Told, columns: int = COLUMNS) -> Raster:
     return Raster(tuple(merged), tuple(map(tuple, parts)), quiet)
 
 
-class _Minds:
+class _Beliefs:
     """The beliefs of all hosts, followed through time."""
 
-    def __init__(self, told: Told, columns: int) -> None:
-        self._told = told
+    def __init__(self, run: RunData, columns: int) -> None:
+        self._run = run
         self._columns = columns
-        self._state = {site.name: site.state for site in told.before}
+        self._state = {site.name: site.state for site in run.before}
         self._meshes = {
-            one.name: [told.meshes[place] for place in sorted({*one.meshes, *other.meshes})]
-            for one, other in zip(told.before, told.after, strict=True)
+            one.name: [run.meshes[place] for place in sorted({*one.meshes, *other.meshes})]
+            for one, other in zip(run.before, run.after, strict=True)
         }
         self._running: Counter[str] = Counter()
         """By mesh: how many members are up."""
@@ -77,17 +77,17 @@ class _Minds:
 
     def rows(self) -> dict[str, bytes]:
         """The row of each host."""
-        told = self._told
+        run = self._run
         moments = sorted(
-            [(at, 0, place) for place, (at, *_) in enumerate(told.turns)]
-            + [(at, 1, place) for place, (at, *_) in enumerate(told.changes)]
+            [(at, 0, place) for place, (at, *_) in enumerate(run.turns)]
+            + [(at, 1, place) for place, (at, *_) in enumerate(run.changes)]
         )
-        for host in told.hosts:
+        for host in run.hosts:
             self._drawn[host] = bytearray(self._columns)
             self._since[host] = (self._value(host), 0)
         column, touched = 0, set[str]()
         for at, kind, place in moments:
-            now = min(self._columns - 1, int(at / told.span * self._columns))
+            now = min(self._columns - 1, int(at / run.span * self._columns))
             if now > column:
                 self._draw(touched, column)
                 touched.clear()
@@ -114,12 +114,12 @@ class _Minds:
         known -= back
 
     def _change(self, place: int) -> set[str]:
-        _, host, mesh, gone, back = self._told.changes[place]
+        _, host, mesh, gone, back = self._run.changes[place]
         self._believe(host, {(one, mesh) for one in gone}, {(one, mesh) for one in back})
         return {*gone, *back}
 
     def _turn(self, place: int) -> set[str]:
-        _, host, state = self._told.turns[place]
+        _, host, state = self._run.turns[place]
         was_up = self._up(host)
         known = self._thinks[host]
         if was_up:
@@ -155,23 +155,23 @@ class _Minds:
                 self._since[host] = (new, column)
 
 
-def delays(told: Told) -> list[tuple[str, int, list[float]]]:
+def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
     """How fast it became known that hosts were gone. For each event in which hosts went down, this returns its name, a
     number of pairs, and sorted times in seconds. A pair consists of a lost host and a member that has to learn of it.
     There is a time for each pair in which the member has done so."""
     found: list[tuple[str, int, list[float]]] = []
-    for event in told.events:
+    for event in run.events:
         if event.verb not in ("stop", "kill", "power-off") or not event.hosts:
             continue
-        states = _states_at(told, event.until)
+        states = _states_at(run, event.until)
         subjects = {host for host in event.hosts if states[host] in (Standing.DOWN.value, Standing.OFF.value)}
-        end = min((other.at for other in told.events if other.at > event.until and other.verb == "start"
-                   and subjects & set(other.hosts)), default=told.seconds)  # fmt: skip
-        meshes = {site.name: {told.meshes[place] for place in site.meshes} for site in told.before}
-        up = Counter(mesh for host in told.hosts if states[host] == Standing.UP.value for mesh in meshes[host])
+        end = min((other.at for other in run.events if other.at > event.until and other.verb == "start"
+                   and subjects & set(other.hosts)), default=run.seconds)  # fmt: skip
+        meshes = {site.name: {run.meshes[place] for place in site.meshes} for site in run.before}
+        up = Counter(mesh for host in run.hosts if states[host] == Standing.UP.value for mesh in meshes[host])
         pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])
         times: dict[tuple[str, str, str], float] = {}
-        for at, by, mesh, gone, _ in told.changes:
+        for at, by, mesh, gone, _ in run.changes:
             if event.at <= at < end and states[by] == Standing.UP.value:
                 for host in subjects.intersection(gone):
                     times.setdefault((host, by, mesh), at - event.at)
@@ -180,7 +180,7 @@ def delays(told: Told) -> list[tuple[str, int, list[float]]]:
     return found
 
 
-def _states_at(told: Told, at: float) -> Mapping[str, str]:
-    states = {site.name: site.state for site in told.before}
-    states.update((host, state) for when, host, state in told.turns if when <= at)
+def _states_at(run: RunData, at: float) -> Mapping[str, str]:
+    states = {site.name: site.state for site in run.before}
+    states.update((host, state) for when, host, state in run.turns if when <= at)
     return states

@@ -19,7 +19,7 @@ from scenarios.playing.verdicts import Verdict
 from scenarios.reports import curves as curves
 from scenarios.reports import strips as strips
 from scenarios.reports.markup import seconds, tag, volume, words
-from scenarios.reports.run import Told, told
+from scenarios.reports.run import RunData, told
 from scenarios.script.again import again, legible
 from scenarios.script.files import LIBRARY
 from smeg.errors import LocalError
@@ -57,7 +57,7 @@ def page(record: Mapping[str, Any], name: str) -> str:
     return f"<!DOCTYPE html>\n{tag('html', tag('head', head) + tag('body', body + script), lang='en')}\n"
 
 
-def _head(run: Told) -> str:
+def _head(run: RunData) -> str:
     words_of_all, colour = _whole(run)
     verdict = tag("p", words_of_all, class_=f"verdict {colour}")
     sent = sum(sample.volume for sample in run.samples)
@@ -77,7 +77,7 @@ def _head(run: Told) -> str:
                + tag("p", words(run.script.about), class_="about") + tag("dl", listed))  # fmt: skip
 
 
-def _whole(run: Told) -> tuple[str, str]:
+def _whole(run: RunData) -> tuple[str, str]:
     """The verdict on the whole run, and its colour."""
     failed = sum(not one.held for one in run.verdicts)
     if failed:
@@ -87,7 +87,7 @@ def _whole(run: Told) -> tuple[str, str]:
     return f"✓ {'all ' if len(run.verdicts) > 1 else ''}{len(run.verdicts)} held", "good"
 
 
-def _sections(run: Told, name: str) -> list[str]:
+def _sections(run: RunData, name: str) -> list[str]:
     quiet = strips.quiet_hosts(run)
     kept = f" {quiet:,} others were up all the time, and no host thought them dead." if quiet else ""
     unsaid = f" {run.left_out:,} later changes are left out." if run.left_out else ""
@@ -156,7 +156,7 @@ def _lines() -> str:
     return _keys(("k-up", "up"), ("k-thought", "thought alive: median of all members"), ("k-band", "lowest to highest"))
 
 
-def _again(run: Told, name: str) -> str:
+def _again(run: RunData, name: str) -> str:
     stem = Path(run.source).stem
     library = LIBRARY / f"{stem}.yaml"
     known = library.exists() and library.read_text(encoding="utf-8") == run.text
@@ -181,12 +181,12 @@ def _command(line: str) -> str:
     return tag("pre", tag("code", words(line)), class_="command", tabindex=0)
 
 
-def _facts(run: Told) -> str:
+def _facts(run: RunData) -> str:
     """The values that the script of the page shows for each moment, as JSON."""
     every = -(-len(run.samples) // MOST_FACTS)
     samples = [
-        [one.at, sum(led.running for led in one.meshes), sum(led.middle for led in one.meshes),
-         ", ".join(dict.fromkeys(led.leader or "nobody" for led in one.meshes)),
+        [one.at, sum(mesh.running for mesh in one.meshes), sum(mesh.middle for mesh in one.meshes),
+         ", ".join(dict.fromkeys(mesh.leader or "nobody" for mesh in one.meshes)),
          round(one.volume / max(1e-9, one.at - before.at))]
         for before, one in list(zip(run.samples, run.samples[1:], strict=False))[::every]
     ]  # fmt: skip

@@ -15,7 +15,7 @@ from smeg.errors import LocalError
 
 
 @dataclass(frozen=True, slots=True)
-class Happened:
+class EventSpan:
     at: float
     until: float
     """When the event had happened to the last host, or was undone. Equal to `at` if it was over at once."""
@@ -27,7 +27,7 @@ class Happened:
 
 
 @dataclass(frozen=True, slots=True)
-class Led:
+class MeshSample:
     """The state of one mesh in a sample."""
 
     leader: str | None
@@ -49,11 +49,11 @@ class Sample:
     """Bytes since the previous sample."""
     busiest: int
     """Bytes per second of the host that sent most."""
-    meshes: tuple[Led, ...]
+    meshes: tuple[MeshSample, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class HostInfo:
     """A host at the beginning or at the end."""
 
     name: str
@@ -64,7 +64,7 @@ class Site:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class RunData:
     """Everything that a report shows."""
 
     script: Script
@@ -77,13 +77,13 @@ class Told:
     seconds: float
     trace: str
     verdicts: tuple[Verdict, ...]
-    events: tuple[Happened, ...]
+    events: tuple[EventSpan, ...]
     limits: tuple[tuple[int, str, str], ...]
     noticed: Mapping[str, int]
     meshes: tuple[str, ...]
     hosts: tuple[str, ...]
-    before: tuple[Site, ...]
-    after: tuple[Site, ...]
+    before: tuple[HostInfo, ...]
+    after: tuple[HostInfo, ...]
     turns: tuple[tuple[float, str, str], ...]
     changes: tuple[tuple[float, str, str, tuple[str, ...], tuple[str, ...]], ...]
     left_out: int
@@ -95,7 +95,7 @@ class Told:
         return max(self.seconds, 1.0)
 
 
-def told(record: Mapping[str, Any]) -> Told:
+def told(record: Mapping[str, Any]) -> RunData:
     """Read a record. Raises `LocalError` if it is not the record of a run, or if its version did not record a story
     yet."""
     try:
@@ -106,12 +106,12 @@ def told(record: Mapping[str, Any]) -> Told:
         ) from error
 
 
-def _told(record: Mapping[str, Any]) -> Told:
+def _told(record: Mapping[str, Any]) -> RunData:
     script = parse(record["script"], record["source"])
     story, seen = record["story"], record["seen"]
     hosts = tuple(record["hosts"])
     groups = {name: (group.name, group.role) for name, group in script.names(record["nodes"])}
-    return Told(
+    return RunData(
         script=script,
         text=record["script"],
         source=record["source"],
@@ -127,24 +127,24 @@ def _told(record: Mapping[str, Any]) -> Told:
         noticed={str(what): int(count) for what, count in seen["noticed"].items()},
         meshes=tuple(story["meshes"]),
         hosts=hosts,
-        before=tuple(_site(host, row, groups) for host, row in zip(hosts, story["before"], strict=True)),
-        after=tuple(_site(host, row, groups) for host, row in zip(hosts, story["after"], strict=True)),
+        before=tuple(_host_info(host, row, groups) for host, row in zip(hosts, story["before"], strict=True)),
+        after=tuple(_host_info(host, row, groups) for host, row in zip(hosts, story["after"], strict=True)),
         turns=tuple((float(at), host, state) for at, host, state in story["turns"]),
         changes=tuple((at, by, mesh, tuple(gone), tuple(back)) for at, by, mesh, gone, back in seen["changes"]),
         left_out=int(seen["left_out"]),
         samples=tuple(
-            Sample(at, messages, volume, busiest, tuple(Led(*row) for row in rows))
+            Sample(at, messages, volume, busiest, tuple(MeshSample(*row) for row in rows))
             for at, messages, volume, busiest, rows in story["samples"]
         ),
     )
 
 
-def _site(host: str, row: Any, groups: Mapping[str, tuple[str, str]]) -> Site:
+def _host_info(host: str, row: Any, groups: Mapping[str, tuple[str, str]]) -> HostInfo:
     state, meshes, _ = row
-    return Site(host, *groups[host], state, tuple(meshes))
+    return HostInfo(host, *groups[host], state, tuple(meshes))
 
 
-def _events(record: Mapping[str, Any], script: Script) -> tuple[Happened, ...]:
+def _events(record: Mapping[str, Any], script: Script) -> tuple[EventSpan, ...]:
     last: dict[int, float] = {}
     for at, place, _ in record["story"]["deeds"]:
         last[place] = float(at)
@@ -157,7 +157,7 @@ def _events(record: Mapping[str, Any], script: Script) -> tuple[Happened, ...]:
         if endless or isinstance(event.action, a.Partition | a.Isolate):
             until = _undone(one, record, script.timeline)
         verb = a.WORDS[type(event.action)]
-        found.append(Happened(float(one["at"]), until, one["name"], verb, tuple(one["hosts"]), ends))
+        found.append(EventSpan(float(one["at"]), until, one["name"], verb, tuple(one["hosts"]), ends))
     return tuple(found)
 
 

@@ -8,7 +8,7 @@ from math import floor, log10
 
 from scenarios.reports import minds as minds
 from scenarios.reports.markup import Colour, picture, seconds, tag, words
-from scenarios.reports.run import Happened, Told
+from scenarios.reports.run import EventSpan, RunData
 
 WIDE, LEFT, LONG = 1100, 122, 960
 """Lengths in every picture, in its own units: the width of the picture, the distance from its left edge to time 0, and
@@ -34,19 +34,19 @@ DARK: tuple[Colour, ...] = (
 )  # fmt: skip
 
 
-def place(told: Told, at: float) -> float:
-    return LEFT + LONG * min(1.0, max(0.0, at / told.span))
+def x_of(run: RunData, at: float) -> float:
+    return LEFT + LONG * min(1.0, max(0.0, at / run.span))
 
 
-def strip(told: Told, name: str, height: float, inside: str, title: str) -> str:
+def strip(run: RunData, name: str, height: float, inside: str, title: str) -> str:
     """A picture with the time axis below it, and a line at the time of each event."""
     lines = "".join(
-        tag("line", x1=place(told, at), x2=place(told, at), y1=0, y2=height, class_="moment")
-        for at in sorted({event.at for event in told.events})[:200]
+        tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=0, y2=height, class_="moment")
+        for at in sorted({event.at for event in run.events})[:200]
     )
     return tag(
         "svg",
-        tag("title", words(title)) + lines + inside + _axis(told, height),
+        tag("title", words(title)) + lines + inside + _axis(run, height),
         viewBox=f"0 0 {WIDE} {height + 22:g}", role="img", class_=f"strip {name}", tabindex=0,
     )  # fmt: skip
 
@@ -59,11 +59,11 @@ def steps(largest: float, wanted: int) -> list[float]:
     return [step * k for k in range(int(largest / step + 1e-6) + 1)]
 
 
-def _axis(told: Told, height: float) -> str:
-    ticks = [at for at in _times(told.span)]
+def _axis(run: RunData, height: float) -> str:
+    ticks = [at for at in _times(run.span)]
     return tag("line", x1=LEFT, x2=LEFT + LONG, y1=height, y2=height, class_="axis") + "".join(
-        tag("line", x1=place(told, at), x2=place(told, at), y1=height, y2=height + 4, class_="axis")
-        + tag("text", words(seconds(at)), x=place(told, at), y=height + 16, class_="tick middle")
+        tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=height, y2=height + 4, class_="axis")
+        + tag("text", words(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
         for at in ticks
     )
 
@@ -78,13 +78,13 @@ def _times(span: float) -> list[float]:
 # Events.
 
 
-def faults(told: Told) -> str:
+def faults(run: RunData) -> str:
     lanes: list[float] = []
     drawn = []
     left_out = 0
-    for event in told.events:
-        text = _said(event, len(told.hosts))
-        begin, end = place(told, event.at), place(told, event.until)
+    for event in run.events:
+        text = _said(event, len(run.hosts))
+        begin, end = x_of(run, event.at), x_of(run, event.until)
         wide = 14 + 6.7 * len(text)
         free = end + wide if end + wide < WIDE else max(end, begin + 8)
         lane = next(
@@ -97,14 +97,14 @@ def faults(told: Told) -> str:
         drawn.append(_event(event, begin, end, wide, lane, text))
     more = tag("text", f"and {left_out} more", x=LEFT, y=LANE * len(lanes) + 14, class_="tick") if left_out else ""
     height = LANE * max(1, len(lanes)) + (LANE if left_out else 4)
-    return strip(told, "faults", height, "".join(drawn) + more, "What was done, and when")
+    return strip(run, "faults", height, "".join(drawn) + more, "What was done, and when")
 
 
 def _starts(begin: float, end: float, wide: float) -> float:
     return begin - 8 if end + wide < WIDE else begin - wide
 
 
-def _said(event: Happened, all_hosts: int) -> str:
+def _said(event: EventSpan, all_hosts: int) -> str:
     count = len(event.hosts)
     some = f"{count} hosts" if count < all_hosts else "everyone"
     whom = event.hosts[0] if count == 1 else some if count else ""
@@ -114,7 +114,7 @@ def _said(event: Happened, all_hosts: int) -> str:
     return f"{named}{event.verb} {whom}".strip() if event.verb != "heal" else f"{named}heal"
 
 
-def _event(event: Happened, begin: float, end: float, wide: float, lane: int, text: str) -> str:
+def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, text: str) -> str:
     middle = lane * LANE + LANE / 2 + 2
     kind = "mend" if event.ends else KINDS.get(event.verb, "fault")
     bar = (
@@ -139,8 +139,8 @@ def _event(event: Happened, begin: float, end: float, wide: float, lane: int, te
 # Beliefs.
 
 
-def knowledge(told: Told) -> str:
-    seen = minds.raster(told)
+def knowledge(run: RunData) -> str:
+    seen = minds.raster(run)
     if not seen.rows:
         return ""
     least = 14.0 if len(seen.rows) <= minds.MOST_NAMED else 1.0
@@ -162,14 +162,14 @@ def knowledge(told: Told) -> str:
             for number, row in enumerate(seen.hosts)
         )
     else:
-        names = _groups(told, seen.hosts, high)
+        names = _groups(run, seen.hosts, high)
     title = "Who was up, and who was thought dead, by how many of those who should know"
-    return strip(told, "minds", height, images + seams + names, title)
+    return strip(run, "minds", height, images + seams + names, title)
 
 
-def _groups(told: Told, rows: Sequence[Iterable[str]], high: float) -> str:
+def _groups(run: RunData, rows: Sequence[Iterable[str]], high: float) -> str:
     """A bracket beside the rows of each group, with the name of the group if there is room."""
-    groups = {site.name: site.group for site in told.before}
+    groups = {site.name: site.group for site in run.before}
     named = [groups[next(iter(row))] for row in rows]
     found, begin = "", 0
     for number in range(1, len(named) + 1):
@@ -182,5 +182,5 @@ def _groups(told: Told, rows: Sequence[Iterable[str]], high: float) -> str:
     return found
 
 
-def quiet_hosts(told: Told) -> int:
-    return minds.raster(told, 240).quiet
+def quiet_hosts(run: RunData) -> int:
+    return minds.raster(run, 240).quiet

@@ -5,11 +5,11 @@ from __future__ import annotations
 
 from scenarios.script.meaning import check_expectations, check_timeline
 from scenarios.script.model import Begins, Script
-from scenarios.script.names import Findings, is_host
+from scenarios.script.names import MistakeLog, is_host
 from scenarios.script.selectors import RESERVED
 
 
-def check(script: Script, found: Findings) -> None:
+def check(script: Script, found: MistakeLog) -> None:
     groups = {group.name: group for group in script.hosts}
     for name in groups:
         if name in RESERVED:

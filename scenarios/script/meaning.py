@@ -9,11 +9,11 @@ from scenarios.script import actions as a
 from scenarios.script.expectations import OF_ALL_TIME, RATED, Bounded, Check, KnownByAll, Outage, SharesWithin
 from scenarios.script.expectations import WORDS as CHECK_WORDS
 from scenarios.script.model import Begins, Group, Script, When
-from scenarios.script.names import Findings, check_event, check_names
+from scenarios.script.names import MistakeLog, check_event, check_names
 from scenarios.script.selectors import EVERYONE, Named, Part, Rest, Selection, Some
 from scenarios.script.values import MOST
 
-NEWS_TO_NOBODY = (
+CHANGES_NO_MEMBER = (
     a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Roam, a.NatRebind, a.DiskFull, a.CorruptState, a.CopyState, a.Invite,
     a.Advertise, a.Withdraw, a.Traffic, a.MakeAdmin, a.Rules,
 )  # fmt: skip
@@ -23,7 +23,7 @@ SHORTEST = 0.05
 """seconds. The shortest interval at which something may be repeated."""
 
 
-def check_timeline(script: Script, found: Findings) -> None:
+def check_timeline(script: Script, found: MistakeLog) -> None:
     before: list[str] = []
     last = 0.0
     for place, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
@@ -61,7 +61,7 @@ def check_timeline(script: Script, found: Findings) -> None:
                 found.wrong(event.line, verb, "needs hosts behind a NAT", "hosts of a group with `nat: yes`")
             case a.Join(hosts) if not _may_mean(script, hosts, _begins_outside):
                 expected = "hosts of a group with `begins: outside`, or some that left"
-                if not any(a.WORDS[type(other.action)] in ("leave", "evict") for other in script.timeline):
+                if not script.uses(a.Leave, a.Evict):
                     found.wrong(event.line, verb, "needs hosts outside the mesh", expected)
         before.append(event.name)
 
@@ -80,7 +80,7 @@ def _may_mean(script: Script, hosts: Selection, which: Callable[[Group], bool]) 
     return False
 
 
-def check_expectations(script: Script, found: Findings) -> None:
+def check_expectations(script: Script, found: MistakeLog) -> None:
     events = [event.name for event in script.timeline]
     for one in script.expect:
         place = CHECK_WORDS[type(one.check)]
@@ -96,11 +96,11 @@ def check_expectations(script: Script, found: Findings) -> None:
         check_names(script, found, one.line, place, one.check, events)
 
 
-def _can_fail(script: Script, found: Findings, line: int, place: str, check: Check) -> None:
+def _can_fail(script: Script, found: MistakeLog, line: int, place: str, check: Check) -> None:
     """Report a check that can never fail, or never hold."""
     lasts = max([0.0, *(begins for begins, _ in script.schedule())]) + script.lasts
     match check:
-        case Outage() if not any(isinstance(event.action, a.Traffic) for event in script.timeline):
+        case Outage() if not script.uses(a.Traffic):
             found.wrong(line, place, "has no packets to count", "`traffic` in the timeline")
         case Bounded(rate=rate) if rate and lasts < RATED:
             said = f"counts messages over {RATED:g} s, but the run may last only {lasts:g} s"
@@ -114,7 +114,7 @@ def _can_fail(script: Script, found: Findings, line: int, place: str, check: Che
             )
 
 
-def _is_known(script: Script, found: Findings, line: int, check: KnownByAll, event: int) -> None:
+def _is_known(script: Script, found: MistakeLog, line: int, check: KnownByAll, event: int) -> None:
     """Report a `known-by-all` whose event changes nothing that the members of its mesh could know."""
     if event < 0:
         return
@@ -126,6 +126,6 @@ def _is_known(script: Script, found: Findings, line: int, check: KnownByAll, eve
         case a.Join() | a.Leave() | a.Evict() if (action.mesh or first) != (check.mesh or first):
             said = f"is about {check.mesh or first}, and {script.timeline[event].name} about {action.mesh or first}"
             found.wrong(line, "known-by-all", said, f"`mesh: {action.mesh or first}`")
-        case _ if isinstance(action, NEWS_TO_NOBODY):
+        case _ if isinstance(action, CHANGES_NO_MEMBER):
             said = f"after {a.WORDS[type(action)]} no host is gone, back or new"
             found.wrong(line, "known-by-all", said, GONE_OR_BACK)

@@ -155,14 +155,27 @@ class Script:
             found.append((begins, max(end, begins + lasts)))
         return found
 
+    def mesh(self, name: str) -> str:
+        """An empty name means the first mesh."""
+        return name or next(iter(self.meshes))
+
+    def first_members(self, mesh: str, nodes: int) -> list[str]:
+        """The hosts that are members at the start. The founder comes first: the first peer that is up."""
+        found = [(name, group) for name, group in self.names(nodes) if mesh in self.meshes_of(group)]
+        found.sort(key=lambda each: (each[1].role == "client", each[1].begins is Begins.OFF))
+        return [name for name, _ in found]
+
     def founders(self, nodes: int) -> dict[str, str]:
-        """By mesh: the host that creates it. This is the first peer that is a member and up from the start."""
-        found: dict[str, str] = {}
-        for name, group in self.names(nodes):
-            able = group.role == "peer" and group.begins is Begins.MEMBER
-            for mesh in self.meshes_of(group) if able else ():
-                found.setdefault(mesh, name)
-        return found
+        """By mesh: the host that creates it."""
+        return {mesh: self.first_members(mesh, nodes)[0] for mesh in self.meshes}
+
+    def all_checks_and_actions(self) -> list[Action | Check]:
+        conditions = [event.after for event in self.timeline if event.after is not None]
+        return [*(event.action for event in self.timeline), *(one.check for one in self.expect), *conditions]
+
+    def uses(self, *kinds: type[Action | Check]) -> bool:
+        """Whether the script has an action or a check of one of these kinds."""
+        return any(isinstance(each, kinds) for each in self.all_checks_and_actions())
 
     def meshes_of(self, group: Group) -> tuple[str, ...]:
         """The meshes in which the hosts of a group are members at the start."""

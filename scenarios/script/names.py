@@ -21,7 +21,7 @@ NAMED = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Findings:
+class MistakeLog:
     lines: Mapping[str, int]
     """The lines of meshes and bridges, by their places in the script: `meshes.demo`, …"""
     wrong: Callable[[int, str, str, str], None]
@@ -33,7 +33,7 @@ class Findings:
 
 
 def check_names(
-    script: Script, found: Findings, line: int, place: str, said: Action | Check, events: Collection[str]
+    script: Script, found: MistakeLog, line: int, place: str, said: Action | Check, events: Collection[str]
 ) -> None:
     """Check that everything that an action or a check refers to exists."""
     for spec in specs(type(said)):
@@ -53,7 +53,7 @@ def check_names(
                         found.missing(line, place, kind, name, known)
 
 
-def check_event(script: Script, found: Findings, line: int, place: str, name: str, events: Collection[str]) -> None:
+def check_event(script: Script, found: MistakeLog, line: int, place: str, name: str, events: Collection[str]) -> None:
     """Check that `name` is one of `events`, and that only one event has this name."""
     alike = [event.line for event in script.timeline if event.name == name]
     # An event with a mistake in its verb and without `as` has an empty name. `name` may be the verb that was meant

@@ -19,7 +19,7 @@ from scenarios.script.checking import check
 from scenarios.script.expectations import CHECKS, Check
 from scenarios.script.files import library
 from scenarios.script.model import LARGEST, REST, SETTINGS, SMALLEST, Event, Expectation, Group, Script, When
-from scenarios.script.names import Findings
+from scenarios.script.names import MistakeLog
 from scenarios.script.nodes import MAX_LIST, NodeReading
 from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, GROUP, LABEL, SIZE, TEXT, TOP, specs
 from scenarios.script.values import Seconds, nearest_name
@@ -84,7 +84,7 @@ class Reading(NodeReading):
             **{f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()},
             **{f"bridges.{group}": line for group, (line, _) in bridges.items()},
         }
-        findings = Findings(where, self.wrong, self._did_you_mean)
+        findings = MistakeLog(where, self.wrong, self._did_you_mean)
         if groups:
             check(script, findings)
         self.script = script

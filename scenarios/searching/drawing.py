@@ -34,7 +34,7 @@ def draw(seed: int) -> Script:
     interval = settings.get("heartBeatInterval", USUAL)
     faults = Faults(chance, topology, interval)
     for _ in range(chance.randint(1, 12)):
-        faults.befall()
+        faults.add_random()
     # The founder is always up, so this event has a host even if nobody is down.
     founder = next(iter(topology.founders.values()))
     events = [*sorted(faults.events), (faults.quiet_at(), f"start: [{founder}, down]", MENDED)]

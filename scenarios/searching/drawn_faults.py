@@ -89,7 +89,7 @@ class Faults:
         self._busy: dict[str, float] = {}
         """By host, or by part of the network: until when it has a fault."""
 
-    def befall(self) -> None:
+    def add_random(self) -> None:
         """Add a random fault, unless it is impossible now. Then let some time pass."""
         faults = [fault for fault in FAULTS if fault.whom != "most" or self.catastrophe]
         (fault,) = self._chance.choices(faults, [fault.weight for fault in faults])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv6Network
 from itertools import pairwise
@@ -24,13 +23,8 @@ class Topology:
     @property
     def founders(self) -> dict[str, str]:
         """By mesh: the host that creates it. This is the first peer of the mesh, in the order of `hosts`."""
-        return {mesh: f"{next(self._able(mesh))}-1" for mesh in self.meshes}
-
-    def _able(self, mesh: str) -> Iterator[str]:
-        for group in self.hosts:
-            member = group.name in self.meshes[mesh] or mesh in self.bridges.get(group.name, ())
-            if member and group.role == "peer" and group.begins is Begins.MEMBER:
-                yield group.name
+        peers = [name.rpartition("-")[0] for name in self.names("peer")]
+        return {mesh: f"{next(group for group in peers if group in self.members(mesh))}-1" for mesh in self.meshes}
 
     def members(self, mesh: str) -> list[str]:
         """The groups whose hosts are members of a mesh from the start, whether they are up or not."""

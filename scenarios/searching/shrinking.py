@@ -58,12 +58,12 @@ class Shrinking:
         Ctrl-C."""
         interrupted = False
         try:
-            self._look()
+            self._search()
         except KeyboardInterrupt:
             interrupted = True
         return Shrunk(self._best, self._outcome, self._runs, self._runs >= self._tries, interrupted)
 
-    def _look(self) -> None:
+    def _search(self) -> None:
         self._try(r.only(self._best.script, self._kinds, self._outcome.lines))
         smaller = True
         # Remove hosts first. This makes each run cheaper, and does not shorten the time in which the run has to fail.

@@ -24,10 +24,8 @@ from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.membership.line_times import SLOW
 
-MOST_PAIRS = 100
 
-
-class Scene(Protocol):
+class StageParts(Protocol):
     """The parts of the stage that the verbs need."""
 
     groups: dict[str, Group]
@@ -47,15 +45,14 @@ class Scene(Protocol):
 
     def noticed(self, player: Player, what: str) -> None: ...
 
-    def tell_trace(self, *words: str) -> None: ...
+    def add_to_trace(self, *words: str) -> None: ...
 
 
 class SimulatedActions:
-    def __init__(self, stage: Scene) -> None:
+    def __init__(self, stage: StageParts) -> None:
         self._stage = stage
         self._world = stage.world
         self._invitations = Invitations[str]()
-        self._streams: dict[int, int] = {}
         runtime = self._world.runtime
         self.traffic = Traffic(
             self._exchange, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: stage.now
@@ -64,7 +61,7 @@ class SimulatedActions:
     def do(self, act: Act) -> None:
         """Carry out an action. Raises `LocalError` if it is refused at once. A later refusal is reported to the
         observer."""
-        self._stage.tell_trace(type(act.action).__name__, str(act.undo), *act.hosts)
+        self._stage.add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
         network, action = self._world.network, act.action
         if isinstance(action, a.NatRebind):
             check_nats(act, self._stage.groups)
@@ -114,7 +111,7 @@ class SimulatedActions:
                 for name in act.hosts:
                     self._stage.players[name].become(original)
             case a.Traffic():
-                self._traffic(act, action)
+                self.traffic.do(act, action)
             case _:
                 for name in act.hosts:
                     self._do_to(self._stage.players[name], action, act.undo)
@@ -129,7 +126,7 @@ class SimulatedActions:
             case a.Stop():
                 player.end()
             case a.Kill():
-                player.die()
+                player.kill_daemon()
             case a.PowerOff():
                 player.lose_power()
                 self._stage.packets.remove(player.name)
@@ -157,9 +154,9 @@ class SimulatedActions:
                 player.disk.full = not undo
             case a.CorruptState():
                 player.disk.corrupt()
-                player.remembers = False
+                player.has_documents = False
             case a.Leave(_, mesh):
-                player.remembers = False
+                player.has_documents = False
                 player.request(self._answer(player), "leave-mesh", mesh=self._mesh(mesh))
             case a.Advertise():
                 player.probe(True)
@@ -224,16 +221,9 @@ class SimulatedActions:
     def _evict(self, act: Act, action: a.Evict) -> None:
         founder, called = self._founder(action.mesh), self._mesh(action.mesh)
         for name in act.hosts:
-            self._stage.players[name].remembers = False
+            self._stage.players[name].has_documents = False
             founder.request(self._answer(founder), "evict", mesh=called, node=name)
 
     def _exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
         if self._stage.tracer.exchange(sender, to):
             answered()
-
-    def _traffic(self, act: Act, action: a.Traffic) -> None:
-        if act.undo:
-            self.traffic.end(self._streams.pop(id(action), 0))
-            return
-        pairs = tuple(zip(act.sides[0], act.sides[1], strict=True))
-        self._streams[id(action)] = self.traffic.begin(pairs[:MOST_PAIRS], action.each)

@@ -85,12 +85,12 @@ class SimulatedGossip(Actor):
         """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""
         self._senders: dict[str, dict[bytes, NodeKey]] = {}
         """By mesh: the members from which the switchboard has accepted messages, by their CURVE keys."""
-        self._hearers: tuple[object, dict[str, tuple[Address, ...]]] = (None, {})
+        self._listeners: tuple[object, dict[str, tuple[Address, ...]]] = (None, {})
         """A directory, and the actors that get the messages of the heartbeat channel according to it, by mesh."""
         self._watched: dict[str, m.Watched] = {}
         self._by_tcp: dict[str, dict[NodeKey, str]] = {}
         """By mesh: the members to which WireGuard is to send over a gossip connection, and the names of their hosts."""
-        self._told: dict[str, m.TcpTunnels] = {}
+        self._reported: dict[str, m.TcpTunnels] = {}
         self._moves = 0
         self._ends: set[Station] = set()
         """The stations of the watched members."""
@@ -143,10 +143,10 @@ class SimulatedGossip(Actor):
             case m.DeviceReady():
                 self._network.tcp.listens(message.mesh, self._station.name, message.listen_port)
             case m.PathsChanged() if message.by_tcp or self._by_tcp.get(message.mesh):
-                self._begin_lines(message)
-                return self._tell_lines(message.mesh)
+                self._open_tcp_tunnels(message)
+                return self._report_tcp_tunnels(message.mesh)
             case LinesChanged(mesh):
-                return self._tell_lines(mesh)
+                return self._report_tcp_tunnels(mesh)
             case Reset():
                 self._station.heard.pop(message.curve, None)
                 self._dial(message.curve)
@@ -159,7 +159,7 @@ class SimulatedGossip(Actor):
 
     # WireGuard's packets.
 
-    def _begin_lines(self, message: m.PathsChanged) -> None:
+    def _open_tcp_tunnels(self, message: m.PathsChanged) -> None:
         mesh, own = message.mesh, self._station.name
         before = self._by_tcp.get(mesh, {})
         lines = {key: self._line(mesh, key) for key in message.by_tcp}
@@ -169,7 +169,7 @@ class SimulatedGossip(Actor):
         for other in now.values():
             self._network.tcp.open(Line(mesh, own, other))
 
-    def _tell_lines(self, mesh: str) -> list[Message]:
+    def _report_tcp_tunnels(self, mesh: str) -> list[Message]:
         begun = self._by_tcp.get(mesh, {})
         ports = {
             key: port
@@ -177,19 +177,19 @@ class SimulatedGossip(Actor):
             for of, key in self._switchboard.members_with(self._network.key_of(other))
             if of == mesh
         }
-        before = self._told.get(mesh, m.TcpTunnels(mesh, 0))
+        before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
         served = {key: port for key, port in ports.items() if key not in begun}
-        told = m.TcpTunnels(mesh, before.version + 1, {key: ports[key] for key in begun if key in ports}, served)
-        if (told.begun, told.served) == (before.begun, before.served):
+        tunnels = m.TcpTunnels(mesh, before.version + 1, {key: ports[key] for key in begun if key in ports}, served)
+        if (tunnels.begun, tunnels.served) == (before.begun, before.served):
             return []
-        self._told[mesh] = told
-        return [told]
+        self._reported[mesh] = tunnels
+        return [tunnels]
 
     # Sending and receiving.
 
     def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
         lines = self._lines.setdefault(mesh, {})
-        if to not in lines or self._network.unsteady:
+        if to not in lines or self._network.endpoints_change:
             lines[to] = self._line(mesh, to)
         line = lines[to]
         if line is None or not (line[1] or self._station.heard.get(line[0].curve) == line[0].starts):
@@ -205,7 +205,7 @@ class SimulatedGossip(Actor):
         target = self._network.find(line.curve, line.endpoints, self._station)
         if target is None:
             return None
-        found = not self._network.unsteady or self._network.leads(line.endpoints, target)
+        found = not self._network.endpoints_change or self._network.leads(line.endpoints, target)
         return target, bool(line.endpoints) and found
 
     def arrive(self, curve: bytes, mesh: str, channel: m.Channel, payload: bytes) -> None:
@@ -230,12 +230,12 @@ class SimulatedGossip(Actor):
                 address.tell(received)
             return
         # Nearly every message is a heartbeat.
-        if self._hearers[0] is not directory:
-            self._hearers = (directory, {})
-        hearers = self._hearers[1].get(mesh)
-        if hearers is None:
-            hearers = self._hearers[1][mesh] = directory.addresses(received)
-        for address in hearers:
+        if self._listeners[0] is not directory:
+            self._listeners = (directory, {})
+        listeners = self._listeners[1].get(mesh)
+        if listeners is None:
+            listeners = self._listeners[1][mesh] = directory.addresses(received)
+        for address in listeners:
             address.tell(received)
 
     # Watched connections.
@@ -263,11 +263,11 @@ class SimulatedGossip(Actor):
 
     def _dial(self, curve: bytes) -> None:
         """Dial a watched member, and handle the result after the time that this takes."""
-        places = self._switchboard.endpoints_of(curve)
-        target = self._network.find(curve, places, self._station)
+        endpoints = self._switchboard.endpoints_of(curve)
+        target = self._network.find(curve, endpoints, self._station)
         if target is None or target not in self._ends:
             return
-        state = self._network.probe(self._station, curve, places)
+        state = self._network.probe(self._station, curve, endpoints)
         wait = SILENT_AFTER if state is State.OFF else self._network.latency() + self._network.latency()
         self._later(wait, Dialled(curve, state))
 

@@ -75,7 +75,7 @@ class Nat(Gate):
 
 @dataclass(slots=True)
 class Site:
-    """The place of a host in the networks."""
+    """The position of a host in the networks: its addresses, NAT and firewall."""
 
     name: str
     addresses: tuple[str, ...]

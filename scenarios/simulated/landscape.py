@@ -13,11 +13,9 @@ HOMES = 3
 """The number of private networks for hosts with a NAT of their own. As in real life, many of them have the same one."""
 
 
-def is_uneven(script: Script) -> bool:
+def needs_nats(script: Script) -> bool:
     """Whether the paths of packets depend on the networks, so that tunnels have to shake hands."""
-    told = any(isinstance(event.action, a.Block) for event in script.timeline)
-    asked = any(isinstance(one.check, e.ByPath) for one in script.expect)
-    return told or asked or any(is_special(group) for group in script.hosts)
+    return script.uses(a.Block, e.ByPath) or any(is_special(group) for group in script.hosts)
 
 
 def is_special(group: Group) -> bool:
@@ -26,7 +24,7 @@ def is_special(group: Group) -> bool:
 
 
 def place(groups: Mapping[str, Group]) -> dict[str, Site]:
-    """The place of each host."""
+    """The position of each host in the networks."""
     found: dict[str, Site] = {}
     shared: dict[str, Nat] = {}
     for number, (name, group) in enumerate(groups.items(), 1):

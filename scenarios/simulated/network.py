@@ -13,7 +13,7 @@ Faults are methods (`partition`, `heal`), pairs of hosts (`blocked`) and numbers
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from math import exp
 from random import Random
@@ -91,51 +91,34 @@ class Link:
         return self.own_loss + self.added_loss - self.own_loss * self.added_loss
 
 
+@dataclass(slots=True, eq=False)
 class Station:
-    """The place of one host in the network."""
+    """One host as the network sees it."""
 
-    __slots__ = (
-        "curve",
-        "heard",
-        "lately",
-        "link",
-        "linked",
-        "messages",
-        "name",
-        "opening",
-        "receiver",
-        "side",
-        "starts",
-        "state",
-        "volume",
-        "watchers",
-    )
-
-    def __init__(self, name: str, curve: bytes) -> None:
-        self.name = name
-        self.curve = curve
-        self.state = State.OFF
-        self.receiver: Receiver | None = None
-        self.link: Link | None = None
-        """The faults of its link, if it has any."""
-        self.side = 0
-        """The side of a partition on which it is."""
-        self.starts = 0
-        """How often a daemon has begun to listen here."""
-        self.heard: dict[bytes, int] = {}
-        """The keys with which a connection was made, and the value of `starts` at the other end at that time. The
-        connection exists as long as that value has not changed."""
-        self.opening: dict[bytes, float] = {}
-        """When the handshakes of new connections are over, in virtual seconds."""
-        self.lately: dict[bytes, Station] = {}
-        """For keys that several hosts share: the host that sent something last."""
-        self.linked: dict[bytes, tuple[Station, int]] = {}
-        """For such keys: the host to which a connection goes from here, and its value of `starts` at that time."""
-        self.watchers: dict[str, Receiver] = {}
-        """By host: the receivers that are told when connections with this host are reset."""
-        self.messages = 0
-        self.volume = 0
-        """The messages and bytes that were sent from here so far."""
+    name: str
+    curve: bytes
+    state: State = State.OFF
+    receiver: Receiver | None = None
+    link: Link | None = None
+    """The faults of its link, if it has any."""
+    side: int = 0
+    """Its side of a partition."""
+    starts: int = 0
+    """How often a daemon has begun to listen here."""
+    heard: dict[bytes, int] = field(default_factory=dict)
+    """Its connections: the key of the other end, and the value of `starts` there when it was made. A connection exists
+    as long as that value has not changed."""
+    opening: dict[bytes, float] = field(default_factory=dict)
+    """When the handshakes of new connections are over, in virtual seconds."""
+    last_sender: dict[bytes, Station] = field(default_factory=dict)
+    """For keys that several hosts share: the host that sent something last."""
+    linked: dict[bytes, tuple[Station, int]] = field(default_factory=dict)
+    """For such keys: the host to which a connection goes from here, and its value of `starts` at that time."""
+    watchers: dict[str, Receiver] = field(default_factory=dict)
+    """By host: the receivers that are notified when connections with this host are reset."""
+    messages: int = 0
+    volume: int = 0
+    """The messages and bytes that were sent from here so far."""
 
 
 class Network:
@@ -154,20 +137,19 @@ class Network:
         self.apart: frozenset[tuple[str, str]] = frozenset()
         """Pairs that stay blocked after `heal`."""
         self.recorder: Callable[[str, str, bytes], None] | None = None
-        """Is told the sender, the receiver and the payload of every message."""
+        """Is called with the sender, the receiver and the payload of every message."""
         self._random = Random(f"{runtime.seed}/network")
         self._draw = self._random.random
-        # Quantiles of the distribution. Choosing one at random gives a lognormal value at the price of an index.
+        # Quantiles of the distribution. HostChooser one at random gives a lognormal value at the price of an index.
         quantile = NormalDist().inv_cdf
         self._latencies = [median * exp(sigma * quantile((k + 0.5) / _DRAWS)) for k in range(_DRAWS)]
         self._stations: dict[bytes, Station] = {}
         self._named: dict[str, Station] = {}
-        self._places: dict[str, Station] = {}
-        """By address."""
+        self._by_address: dict[str, Station] = {}
         self.shared: set[bytes] = set()
         """Keys that several hosts share."""
         self.tcp = TcpLines()
-        self.unsteady = False
+        self.endpoints_change = False
         """Whether there are such keys, or a host has moved. Then a message to the same member may reach another host
         each time."""
 
@@ -183,23 +165,23 @@ class Network:
     # Stations.
 
     def station(self, curve: bytes, name: str, address: str) -> Station:
-        """The place of the host that has this key. It is made at the first call."""
+        """The station of the host that has this key. It is made at the first call."""
         found = self._stations.get(curve)
         if found is None:
             found = self._stations[curve] = self._named[name] = Station(name, curve)
-            self._places[address] = found
+            self._by_address[address] = found
         return found
 
-    def reside(self, station: Station, addresses: Iterable[str]) -> None:
+    def set_addresses(self, station: Station, addresses: Iterable[str]) -> None:
         """This host can be dialled at these addresses only."""
-        self._places = {place: one for place, one in self._places.items() if one is not station}
-        self._places.update(dict.fromkeys(addresses, station))
+        self._by_address = {place: one for place, one in self._by_address.items() if one is not station}
+        self._by_address.update(dict.fromkeys(addresses, station))
 
     def share_key(self, station: Station, curve: bytes) -> None:
         """From now on, this host has the same key as another one."""
         self._stations = {key: one for key, one in self._stations.items() if one is not station}
         station.curve = curve
-        self.unsteady = True
+        self.endpoints_change = True
         if curve not in self.shared:
             self.shared.add(curve)
             first = self._stations[curve]
@@ -217,8 +199,10 @@ class Network:
         linked, starts = source.linked.get(curve, (None, 0))
         if linked is not None and linked.state is State.LISTENING and linked.starts == starts:
             return linked
-        dialled = [place for place in map(self._places.get, (one.host for one in endpoints)) if place is not None]
-        able = [one for one in (*dialled, source.lately.get(curve), first) if one is not None and one.curve == curve]
+        dialled = [place for place in map(self._by_address.get, (one.host for one in endpoints)) if place is not None]
+        able = [
+            one for one in (*dialled, source.last_sender.get(curve), first) if one is not None and one.curve == curve
+        ]
         found = next((one for one in able if one.state is State.LISTENING), None)
         if found is not None and endpoints:
             source.linked[curve] = found, found.starts
@@ -252,17 +236,17 @@ class Network:
 
     def move(self, station: Station, *addresses: str) -> None:
         """A host that can be dialled has another address from now on, and has lost its connections."""
-        self.reside(station, addresses)
-        self.unsteady = True
+        self.set_addresses(station, addresses)
+        self.endpoints_change = True
         self.forget(station)
 
     def leads(self, endpoints: tuple[Endpoint, ...], station: Station) -> bool:
         """Whether dialling one of these endpoints reaches this host."""
-        return any(self._places.get(endpoint.host) is station for endpoint in endpoints)
+        return any(self._by_address.get(endpoint.host) is station for endpoint in endpoints)
 
     def host_at(self, endpoint: Endpoint) -> str | None:
         """The name of the host at this endpoint."""
-        found = self._places.get(endpoint.host)
+        found = self._by_address.get(endpoint.host)
         return found.name if found is not None else None
 
     def key_of(self, name: str) -> bytes:
@@ -274,7 +258,11 @@ class Network:
     def partition(self, *groups: Iterable[bytes]) -> None:
         """Separate groups of CURVE keys, so that they cannot reach each other. All hosts that are in no group are one
         more group."""
-        self._sides(*groups)
+        for station in self._named.values():
+            station.side = 0
+        for number, group in enumerate(groups, start=1):
+            for curve in group:
+                self._stations[curve].side = number
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """These pairs of hosts have no address family in common."""
@@ -283,15 +271,8 @@ class Network:
 
     def heal(self) -> None:
         """Undo `partition`, and everything in `blocked`."""
-        self._sides()
+        self.partition()
         self.blocked = set(self.apart)
-
-    def _sides(self, *groups: Iterable[bytes]) -> None:
-        for station in self._named.values():
-            station.side = 0
-        for number, group in enumerate(groups, start=1):
-            for curve in group:
-                self._stations[curve].side = number
 
     def _cut_off(self, source: Station, target: Station) -> bool:
         if source.link is not None and (source.link.cut or source.link.mute):
@@ -320,7 +301,7 @@ class Network:
     def probe(self, source: Station, curve: bytes, endpoints: tuple[Endpoint, ...]) -> State:
         """The result of dialling a host. A host that cannot be reached in both directions seems to be off."""
         target = self.find(curve, endpoints, source)
-        places = [self._places.get(endpoint.host) for endpoint in endpoints]
+        places = [self._by_address.get(endpoint.host) for endpoint in endpoints]
         if target is None or not any(place is not None and place.curve == curve for place in places):
             return State.OFF
         if self._cut_off(source, target) or self._cut_off(target, source):
@@ -334,7 +315,7 @@ class Network:
         if self.recorder is not None:
             self.recorder(source.name, target.name, payload)
         if self.shared and source.curve in self.shared:
-            target.lately[source.curve] = source
+            target.last_sender[source.curve] = source
         if target.receiver is None or self._cut_off(source, target):
             return
         draw = self._draw

@@ -92,8 +92,8 @@ class Papers:
     ) -> bytes:
         """The first record of a node, with `extra` fields. A client publishes no endpoints, but the peers that relay
         for it."""
-        said = MeshSettings(name, Wish(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
-        own = said.own_record(role, WIREGUARD_PORT)
+        settings = MeshSettings(name, Wish(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
+        own = settings.own_record(role, WIREGUARD_PORT)
         if role is NodeRole.CLIENT:
             own = replace(own, gossip=(), wireguard=(), via=via)
         if extra is not None:

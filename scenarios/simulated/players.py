@@ -1,5 +1,5 @@
-"""A host of a simulated scenario. Its daemon's console is listened to, its disk can fail, and its interfaces are
-counted."""
+"""A host of a simulated scenario. Its disk can fail, and it reports the state of its daemon and its
+interfaces to an observer."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from smeg.model.device import Backend, DeviceState, InterfaceSpec, WgPeer
 from smeg.rules.services import ICMP
 
 Answered = Callable[[m.Reply], None]
-NOTICES = 2.0
+RECONNECT_DELAY = 2.0
 """seconds until a client has noticed that a connection was lost, and has made another (see `docs/roles.md`)."""
 
 
@@ -72,7 +72,7 @@ class CountedTunnels(Counted, CarriedDevice):
 
 
 @dataclass(slots=True)
-class Seat:
+class DaemonView:
     """The beliefs of a daemon about one mesh, according to the last messages to its console."""
 
     members: m.MembersChanged | None = None
@@ -85,10 +85,10 @@ class Seat:
         return member.address if member is not None else None
 
 
-class Theatre(Protocol):
-    """Is told what happens to the players."""
+class HostObserver(Protocol):
+    """Callbacks for changes on a host."""
 
-    def thought(
+    def liveness_changed(
         self,
         player: Player,
         mesh: str,
@@ -97,9 +97,9 @@ class Theatre(Protocol):
         pruned: frozenset[NodeKey],
     ) -> None: ...
 
-    def applied(self, player: Player, mesh: str, plan: DeviceState) -> None: ...
+    def device_applied(self, player: Player, mesh: str, plan: DeviceState) -> None: ...
 
-    def spoke(self, player: Player, key: bytes, peer: WgPeer) -> bool: ...
+    def keepalive_sent(self, player: Player, key: bytes, peer: WgPeer) -> bool: ...
 
     def removed(self, player: Player, device: DeviceState) -> None: ...
 
@@ -110,14 +110,14 @@ class Player(Host):
     """A host of a script. `planned`: whether its interfaces are planned. With thousands of hosts that costs the most,
     so it is done only if the script has checks about them."""
 
-    def __init__(self, world: World, number: int, name: str, theatre: Theatre, planned: bool) -> None:
+    def __init__(self, world: World, number: int, name: str, observer: HostObserver, planned: bool) -> None:
         super().__init__(world, number, name)
         self.disk: FailingDisk = FailingDisk(self.identity, self.curve)
-        self.seats: dict[str, Seat] = {}
+        self.seats: dict[str, DaemonView] = {}
         """By mesh id."""
         self.devices: set[Counted] = set()
-        self.residence: tuple[Site, WireGuard] | None = None
-        """The place of the host and its WireGuard, if they matter (see `live_at`)."""
+        self.site_and_wireguard: tuple[Site, WireGuard] | None = None
+        """The position of the host in the networks, and its WireGuard, if the script needs them (see `place_at`)."""
         self.behind: frozenset[IPv6Network] = frozenset()
         self.reaches = True
         self.has_rules = False
@@ -128,11 +128,11 @@ class Player(Host):
         """By mesh id."""
         self.later = False
         """Whether its daemon is of a later version."""
-        self.remembers = True
+        self.has_documents = True
         """Whether its disk has the documents that all members know from the start."""
         self.arguments: Mapping[str, Any] = {}
         """The settings with which the daemon is started each time."""
-        self._theatre = theatre
+        self._observer = observer
         self._asked: dict[int, Answered] = {}
         self._tickets = 0
         self._ending = False
@@ -149,24 +149,24 @@ class Player(Host):
         cast = super()._cast(settings)
         cast = replace(cast, ledger=self._ledger, prober=self._prober if self.behind else None)
         cast = replace(cast, rules=self._rules if self.has_rules else None)
-        if self.residence is None:
+        if self.site_and_wireguard is None:
             return cast
-        site = self.residence[0]
-        internet = self.residence[1].internet
+        site = self.site_and_wireguard[0]
+        internet = self.site_and_wireguard[1].internet
         return replace(cast, underlay=lambda: InternetUnderlay(site, internet))
 
-    def live_at(self, site: Site, wireguard: WireGuard) -> None:
-        """Put the host at this place, and give it tunnels that depend on the place."""
-        self.residence = site, wireguard
+    def place_at(self, site: Site, wireguard: WireGuard) -> None:
+        """Put the host into these networks, and give it tunnels that pass NATs and firewalls."""
+        self.site_and_wireguard = site, wireguard
         self.address = site.addresses[0]
-        self.world.network.reside(self.station, () if site.nat is not None else site.addresses)
+        self.world.network.set_addresses(self.station, () if site.nat is not None else site.addresses)
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        return self.residence[0].addresses if self.residence is not None else (self.address,)
+        return self.site_and_wireguard[0].addresses if self.site_and_wireguard is not None else (self.address,)
 
     def _ledger(self, mesh: str) -> Ledger:
-        return self.world.ledger(mesh) if self.remembers else Ledger(mesh, self.world.verifier)
+        return self.world.ledger(mesh) if self.has_documents else Ledger(mesh, self.world.verifier)
 
     def _gossip(self, keys: Keys) -> Actor:
         of = LaterGossip if self.later else SimulatedGossip
@@ -185,16 +185,18 @@ class Player(Host):
         return all(table is None or table.allows(IPv6Network(source), ICMP) for table in tables)
 
     def _open_backend(self, spec: InterfaceSpec) -> Backend:
-        device = CountedDevice(self) if self.residence is None else CountedTunnels(self, self.residence[1])
+        device = (
+            CountedDevice(self) if self.site_and_wireguard is None else CountedTunnels(self, self.site_and_wireguard[1])
+        )
         device.open(spec)
         return device
 
     def device_removed(self, device: DeviceState) -> None:
-        self._theatre.removed(self, device)
+        self._observer.removed(self, device)
 
     def speak(self, key: bytes, peer: WgPeer) -> bool:
         """The interface with this key sends something to a peer. Returns whether it arrives."""
-        return self._theatre.spoke(self, key, peer)
+        return self._observer.keepalive_sent(self, key, peer)
 
     # Starting and ending.
 
@@ -224,7 +226,7 @@ class Player(Host):
             self._ending = True
             self.shut_down()
 
-    def die(self) -> None:
+    def kill_daemon(self) -> None:
         """Kill the daemon like `kill -9`."""
         self._deepest = self.deepest_queue()
         self._ending = self._again = False
@@ -232,7 +234,7 @@ class Player(Host):
         self.console = None
 
     def lose_power(self) -> None:
-        self.die()
+        self.kill_daemon()
         self.crash()
         self._tables.clear()
         self.devices.clear()
@@ -242,8 +244,8 @@ class Player(Host):
         """Become a copy of another host, but keep the address. Raises `LocalError` while the daemon is up."""
         if self.console is not None and not (self._ending and self.ended):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
-        self.die()
-        self.disk, self.remembers = other.disk.copy(), other.remembers
+        self.kill_daemon()
+        self.disk, self.has_documents = other.disk.copy(), other.has_documents
         self.called, self.arguments, self.behind = other.called, other.arguments, other.behind
         self.world.network.share_key(self.station, other.station.curve)
 
@@ -251,8 +253,8 @@ class Player(Host):
         """Give the host another address in the underlay. The kernel reports this to a running daemon."""
         self._moves += 1
         self.address = f"10.{128 + self._moves % 128}.{self.number >> 8 & 255}.{self.number & 255}"
-        if self.residence is not None:
-            site = self.residence[0]
+        if self.site_and_wireguard is not None:
+            site = self.site_and_wireguard[0]
             site.addresses = (self.address, *(one for one in site.addresses if ":" in one))
         self.world.network.move(self.station, *self.addresses)
         at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, LOOK_SOON)
@@ -267,7 +269,7 @@ class Player(Host):
         connection, it is told, so that it wakes its tunnels."""
         if not self._is_connected(other) and other not in self._dialled:
             self._dialled.add(other)
-            self.world.runtime.call(self.world.runtime.time + NOTICES, self._look_at, other)
+            self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)
 
     def talk(self) -> None:
         """A packet has passed an interface of this host, the first one after a while."""
@@ -277,7 +279,7 @@ class Player(Host):
     def _is_connected(self, other: Player) -> bool:
         return self.station.heard.get(other.station.curve) == other.station.starts
 
-    def _look_at(self, other: Player) -> None:
+    def _check_connection(self, other: Player) -> None:
         self._dialled.discard(other)
         for actor in self._actors(Role.DEVICE) if self._is_connected(other) else ():
             actor.address.tell(m.LinkRestored(actor.mesh, other.key))
@@ -307,7 +309,7 @@ class Player(Host):
     # Messages to the console.
 
     def hear(self, message: Message) -> None:
-        if self.residence is not None and not isinstance(message, m.Reply):
+        if self.site_and_wireguard is not None and not isinstance(message, m.Reply):
             self.dashboard.hear(message)
         match message:
             case m.Reply(ticket) if ticket in self._asked:
@@ -315,28 +317,28 @@ class Player(Host):
             case m.MembersChanged(mesh):
                 self._seat(mesh).members = message
             case m.LivenessChanged(mesh):
-                self._judged(self._seat(mesh), message)
+                self._liveness_changed(self._seat(mesh), message)
             case m.DeviceReady(mesh, interface):
                 self._interfaces[mesh] = interface
             case m.DeviceApplied(mesh):
-                self._theatre.applied(self, mesh, message.plan)
+                self._observer.device_applied(self, mesh, message.plan)
             case m.MeshStopped(mesh, problem):
                 self.seats.pop(mesh, None)
                 if problem is not None:
-                    self._theatre.noticed(self, problem.code)
+                    self._observer.noticed(self, problem.code)
             case m.Alarm(_, problem) | m.DeviceFailed(_, problem):
-                self._theatre.noticed(self, problem.code)
+                self._observer.noticed(self, problem.code)
             case m.Supervised():
                 for actor in message.actors:
                     if actor.state != "running":
-                        self._theatre.noticed(self, f"{actor.name.split('@')[0]} {actor.state}")
+                        self._observer.noticed(self, f"{actor.name.split('@')[0]} {actor.state}")
 
-    def _seat(self, mesh: str) -> Seat:
-        return self.seats.setdefault(mesh, Seat())
+    def _seat(self, mesh: str) -> DaemonView:
+        return self.seats.setdefault(mesh, DaemonView())
 
-    def _judged(self, seat: Seat, message: m.LivenessChanged) -> None:
+    def _liveness_changed(self, seat: DaemonView, message: m.LivenessChanged) -> None:
         silent, before = message.silent, seat.silent
         pruned = message.pruned - seat.pruned
         seat.silent, seat.pruned, seat.leader = silent, message.pruned, message.leader
         if silent != before or pruned:
-            self._theatre.thought(self, message.mesh, silent - before, before - silent, pruned)
+            self._observer.liveness_changed(self, message.mesh, silent - before, before - silent, pruned)

@@ -16,10 +16,10 @@ from scenarios.script.actions import Rules, Traffic
 from scenarios.script.model import SETTINGS, Begins, Group, Script
 from scenarios.simulated.actions import SimulatedActions
 from scenarios.simulated.internet import Internet
-from scenarios.simulated.landscape import is_uneven, place
+from scenarios.simulated.landscape import needs_nats, place
 from scenarios.simulated.later_version import UNKNOWN_FIELDS
 from scenarios.simulated.limits import limits
-from scenarios.simulated.players import Player, Seat
+from scenarios.simulated.players import DaemonView, Player
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.tracing import Tracer
@@ -35,20 +35,20 @@ from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 WARM_UP = 12.0
 """seconds that hosts need at least after their start until they are quiet."""
-REST_WITHIN = 60.0
+IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """seconds, as in the daemon."""
 NEEDS_DEVICES = (e.Reachable, e.Unreachable, e.NoLoop, e.SharesWithin, e.LeadsThrough, e.NoInterfaceLeft, Traffic)
 
 
-class Theatre(World):
+class ScriptWorld(World):
     """The hosts of a script, with the names that the script gives them."""
 
-    def __init__(self, seed: int, names: Iterable[str], stage: SimulatedStage, planned: bool, uneven: bool) -> None:
+    def __init__(self, seed: int, names: Iterable[str], stage: SimulatedStage, planned: bool, with_nats: bool) -> None:
         self._names = list(names)
         self._stage = stage
         self._planned = planned
-        super().__init__(seed, len(self._names), handshake_interval=HANDSHAKE_INTERVAL if uneven else 0.0)
+        super().__init__(seed, len(self._names), handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         self.runtime.tracing = False
 
     def make_host(self, number: int) -> Host:
@@ -61,40 +61,40 @@ class SimulatedStage:
     def __init__(self, script: Script, nodes: int, seed: int) -> None:
         self._script = script
         self.groups: dict[str, Group] = dict(script.names(nodes))
-        said = [*(event.action for event in script.timeline), *(one.check for one in script.expect)]
-        said += [event.after for event in script.timeline if event.after is not None]
-        uneven = is_uneven(script)
-        self._planned = uneven or any(isinstance(one, NEEDS_DEVICES) for one in said)
+        self._nodes = nodes
+        with_nats = needs_nats(script)
+        self._planned = with_nats or script.uses(*NEEDS_DEVICES)
         clients = (name for name, group in self.groups.items() if group.role == "client")
-        self._wakers = frozenset(clients if self._planned else ())
-        """Clients that have tunnels."""
-        self._looks_for_circles = any(isinstance(one, e.NoLoop) for one in said)
-        self.world = Theatre(seed, self.groups, self, self._planned, uneven)
+        self._tunnel_clients = frozenset(clients if self._planned else ())
+        self._checks_loops = script.uses(e.NoLoop)
+        self.world = ScriptWorld(seed, self.groups, self, self._planned, with_nats)
         self.players = {host.name: host for host in self.world.hosts if isinstance(host, Player)}
         self.names = {player.key: name for name, player in self.players.items()}
         self.internet: Internet | None = None
         """Set only if the paths of packets depend on the networks."""
-        self.tunnels: Tunnels | WireGuard = self._lay_networks() if uneven else Tunnels(self.world.network)
+        self.tunnels: Tunnels | WireGuard = self._build_networks() if with_nats else Tunnels(self.world.network)
         self.tracer = Tracer(self.players, self.world.network, self.tunnels)
         self.packets = self.tracer.packets
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
-        self._called: dict[str, str] = {}
+        self._mesh_names: dict[str, str] = {}
         self.founders: dict[str, Player] = {}
         self._observer: Observer | None = None
-        self._rest_at = inf
+        self._idle_at = inf
         self._trace = blake2b(digest_size=16)
         self._marks: list[str] = []
         self._silent: tuple[frozenset[NodeKey], frozenset[str]] = (frozenset(), frozenset())
+        self._paths: tuple[object, dict[str, str]] = None, {}
+        """The last sender, mesh and time for which `path` was called, and the path to each member."""
         self._actions = SimulatedActions(self)
         self.world.network.recorder = self._sent
 
-    def _lay_networks(self) -> WireGuard:
+    def _build_networks(self) -> WireGuard:
         runtime, network = self.world.runtime, self.world.network
         self.internet = Internet(lambda: runtime.time, network.connects, place(self.groups), network.tcp)
         wireguard, sites = WireGuard(runtime, self.internet), self.internet.sites
         for name, player in self.players.items():
-            player.live_at(sites[name], wireguard)
+            player.place_at(sites[name], wireguard)
         network.separate((one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other]))
         return wireguard
 
@@ -103,7 +103,7 @@ class SimulatedStage:
 
     @property
     def now(self) -> float:
-        return self.world.runtime.time - self._rest_at
+        return self.world.runtime.time - self._idle_at
 
     # Running.
 
@@ -117,8 +117,8 @@ class SimulatedStage:
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self.groups.items():
             player = self.players[name]
-            player.remembers = group.begins is not Begins.OUTSIDE
-            player.has_rules = any(isinstance(event.action, Rules) for event in self._script.timeline)
+            player.has_documents = group.begins is not Begins.OUTSIDE
+            player.has_rules = self._script.uses(Rules)
             player.behind = frozenset(group.advertises)
             policy = MeshPolicy(bridge=group.name in self._script.bridges, accept_defaults=default)
             routes = RoutePolicy(player.behind, probed=bool(player.behind), general=policy)
@@ -127,31 +127,27 @@ class SimulatedStage:
             if group.begins is not Begins.OFF:
                 player.begin()
         self.run(self._warm_up)
-        end = self.world.runtime.time + REST_WITHIN
-        while not self._at_rest():
+        end = self.world.runtime.time + IDLE_TIMEOUT
+        while not self._is_idle():
             if self.world.runtime.time > end:
-                what = f"{self._script.name} is not at rest {REST_WITHIN:g} s after its start"
+                what = f"{self._script.name} is not at rest {IDLE_TIMEOUT:g} s after its start"
                 raise LocalError("never-at-rest", what, "see whether its meshes and settings can work")
             self.run(1.0)
-        self._rest_at = self.world.runtime.time
+        self._idle_at = self.world.runtime.time
 
     @property
     def _warm_up(self) -> float:
         return WARM_UP * min(2, len(self._script.meshes))
 
     def _make_mesh(self, mesh: str) -> None:
-        hosts = [
-            self.players[name] for name, group in self.groups.items() if mesh in self._script.meshes_of(group)
-        ]  # fmt: skip
-        # The founder has to be a peer that is up.
-        ordered = sorted(hosts, key=lambda host: (self._is_client(host), self._begins_off(host)))
+        ordered = [self.players[name] for name in self._script.first_members(mesh, self._nodes)]
         clients = [host for host in ordered if self._is_client(host)]
         trusted = any(group.advertises for group in self.groups.values())
-        said = {host: self.groups[host.name].certified for host in ordered[1:]}
-        certified: dict[Host, int] = {host: ceil(term + self._warm_up) for host, term in said.items() if term}
-        later: dict[Host, Mapping[str, str]] = {host: UNKNOWN_FIELDS for host in hosts if host.later}
+        terms = {host: self.groups[host.name].certified for host in ordered[1:]}
+        certified: dict[Host, int] = {host: ceil(term + self._warm_up) for host, term in terms.items() if term}
+        later: dict[Host, Mapping[str, str]] = {host: UNKNOWN_FIELDS for host in ordered if host.later}
         found = populate(self.world, ordered, clients, mesh, trusted, certified, later)
-        self.ids[mesh], self._called[found] = found, mesh
+        self.ids[mesh], self._mesh_names[found] = found, mesh
         self.founders[mesh] = ordered[0]
 
     def _is_client(self, player: Player) -> bool:
@@ -160,18 +156,22 @@ class SimulatedStage:
     def _begins_off(self, player: Player) -> bool:
         return self.groups[player.name].begins is Begins.OFF
 
-    def _at_rest(self) -> bool:
+    def _is_idle(self) -> bool:
         off = frozenset(player.key for player in self.players.values() if self._begins_off(player))
         for player in self.players.values():
             meshes = self._script.meshes_of(self.groups[player.name])
             for mesh in meshes if player.key not in off else ():
                 seat = self._seat(player.name, mesh)
                 members = seat.members.members if seat is not None and seat.members is not None else {}
-                if seat is None or seat.leader is None or seat.silent - self._strangers(player) != off & members.keys():
+                if (
+                    seat is None
+                    or seat.leader is None
+                    or seat.silent - self._without_common_family(player) != off & members.keys()
+                ):
                     return False
         return True
 
-    def _strangers(self, player: Player) -> frozenset[NodeKey]:
+    def _without_common_family(self, player: Player) -> frozenset[NodeKey]:
         """The hosts that have no address family in common with this one. A client thinks that their daemons are
         down."""
         apart = self.world.network.apart
@@ -193,18 +193,18 @@ class SimulatedStage:
     def close(self) -> None:
         pass
 
-    # Reports of the players.
+    # Callbacks of the hosts.
 
     def _sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)
-        if source in self._wakers:
+        if source in self._tunnel_clients:
             self.players[source].dial(self.players[target])
 
-    def tell_trace(self, *words: str) -> None:
+    def add_to_trace(self, *words: str) -> None:
         """Add something that happened to the digest of the run."""
         self._trace.update(f"{self.world.runtime.time:.9f} {' '.join(words)}\n".encode())
 
-    def thought(
+    def liveness_changed(
         self,
         player: Player,
         mesh: str,
@@ -213,14 +213,14 @@ class SimulatedStage:
         pruned: frozenset[NodeKey],
     ) -> None:
         lost, found, ended = (tuple(sorted(self.names[key] for key in keys)) for keys in (gone, back, pruned))
-        called = self._called.get(mesh, mesh)
-        self.tell_trace(player.name, called, "-", *lost, "+", *found, "x", *ended)
+        called = self._mesh_names.get(mesh, mesh)
+        self.add_to_trace(player.name, called, "-", *lost, "+", *found, "x", *ended)
         if self._observer is not None:
             self._observer.changed_mind(player.name, called, lost, found, ended)
 
-    def applied(self, player: Player, mesh: str, plan: DeviceState) -> None:
-        self.tell_trace(player.name, "applied", mesh, str(len(plan.peers)))
-        if not self._looks_for_circles or self.now < 0:
+    def device_applied(self, player: Player, mesh: str, plan: DeviceState) -> None:
+        self.add_to_trace(player.name, "applied", mesh, str(len(plan.peers)))
+        if not self._checks_loops or self.now < 0:
             self.packets.put(player.name, mesh, plan)
             return
         for prefix in self.packets.moved(player.name, mesh, plan):
@@ -229,7 +229,7 @@ class SimulatedStage:
                 if circle and self._observer is not None:
                     self._observer.went_around(circle)
 
-    def spoke(self, player: Player, key: bytes, peer: WgPeer) -> bool:
+    def keepalive_sent(self, player: Player, key: bytes, peer: WgPeer) -> bool:
         to = self.tunnels.find(player.name, peer)
         if to is None or not self.world.network.connects(player.name, to):
             return False
@@ -251,7 +251,7 @@ class SimulatedStage:
 
     # Observations.
 
-    def _seat(self, host: str, mesh: str) -> Seat | None:
+    def _seat(self, host: str, mesh: str) -> DaemonView | None:
         return self.players[host].seats.get(self.ids[mesh])
 
     def seen(self, host: str, mesh: str) -> Seen | None:
@@ -304,14 +304,17 @@ class SimulatedStage:
     def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
         return [self.tracer.ping(*pair) for pair in pairs]
 
-    def whole_ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
         return self.ways(pairs)
 
     def path(self, sender: str, to: str) -> str:
-        rows = self.players[sender].dashboard.members(self.tracer.shared_meshes(sender, to)[0])["members"]
-        return next((str(row["path"]) for row in rows if row["name"] == to), "none")
+        asked = sender, self.tracer.shared_meshes(sender, to)[0], self.world.runtime.time
+        if self._paths[0] != asked:
+            rows = self.players[sender].dashboard.members(asked[1])["members"]
+            self._paths = asked, {row["name"]: str(row["path"]) for row in rows}
+        return self._paths[1].get(to, "none")
 
-    def ways_out(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
         return [self.tracer.ping_prefix(sender, prefix) for sender in senders]
 
     def longest_outage(self) -> tuple[float, str]:

@@ -109,6 +109,7 @@ def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
     assert agree(world, "allow: []", admin, others[0])
     world.network.blocked = set()
     assert world.run(60.0, lambda: len({text_on(host) for host in world.hosts}) == 1)
+    assert world.run(60.0, lambda: bool(admin.dashboard.rules("demo", admin.runtime.wall()).show()["lost_by"]))
     found = admin.dashboard.rules("demo", admin.runtime.wall()).show()
     assert {found["by"], *found["lost_by"]} == {"host1", "host2"}
 

@@ -1,0 +1,138 @@
+"""Keeps a set of namespaces alive, and runs commands in them."""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import subprocess
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from scenarios.real.installed import as_installed, path
+from scenarios.real.processes import child_of, children, read_proc, wait_for_all
+from smeg.errors import LocalError
+
+HOME = "/run/home"
+"""The state folder of every host, as seen inside it."""
+START_TIMEOUT = 20.0
+"""seconds; for one namespace to be made, on a slow machine."""
+
+_FORBIDDEN = {
+    "/proc/sys/kernel/unprivileged_userns_clone": "0",
+    "/proc/sys/user/max_user_namespaces": "0",
+    "/proc/sys/kernel/apparmor_restrict_unprivileged_userns": "1",
+}
+"""Settings that keep users from making user namespaces, with the value that does."""
+
+
+class Namespaces:
+    """Namespaces that a holder process keeps alive until its standard input is closed."""
+
+    def __init__(self, argv: Sequence[str], flags: Sequence[str]) -> None:
+        """`argv` forks the holder and waits for it. `flags` are additional options for `nsenter` to enter its
+        namespaces."""
+        self._flags = tuple(flags)
+        self._entered: list[subprocess.Popen[bytes]] = []
+        self._process = subprocess.Popen(
+            list(argv),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=environment(None),
+            start_new_session=True,
+        )
+        assert self._process.stdout is not None
+        assert self._process.stderr is not None
+        with self._process.stdout as said, self._process.stderr as complaints:
+            ready, _, _ = select.select([said], [], [], START_TIMEOUT)
+            if not ready or said.readline() != b"ready\n":
+                self._process.kill()
+                self.close()
+                raise _refused(complaints.read().decode(errors="replace").strip() if ready else "it takes too long")
+        pid = child_of(self._process)
+        if pid is None:
+            self.close()
+            raise _refused("their first process has ended")
+        self.pid = pid
+
+    def enter(self, argv: Sequence[str], folder: str) -> list[str]:
+        """The command that runs `argv` in these namespaces, in a folder there."""
+        # `--root` is needed because entering a mount namespace would leave a chroot that the caller is in.
+        namespaces = [f"--target={self.pid}", "--root", "--net", "--mount", "--uts", "--pid", *self._flags]
+        return ["nsenter", *namespaces, f"--wdns={folder}", "--", *argv]
+
+    def run(
+        self,
+        argv: Sequence[str],
+        folder: str,
+        timeout: float,
+        input: str | None = None,
+        env: Mapping[str, str] | None = None,
+    ) -> subprocess.CompletedProcess[str]:
+        """Run a command to its end, whatever its status. The command is killed if waiting for it is interrupted."""
+        process = subprocess.Popen(
+            self.enter(argv, folder),
+            stdin=subprocess.DEVNULL if input is None else subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env=environment(env),
+            text=True,
+            start_new_session=True,
+        )
+        try:
+            out, err = process.communicate(input, timeout)
+        except BaseException:
+            # `nsenter` reaps its child, which is the command, and then ends with the same status. If `nsenter` were
+            # killed first, the command would become a zombie of the machine's first process. Closing the world would
+            # then wait until that process reaps it.
+            for pid in children(process.pid) or [process.pid]:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            process.communicate()
+            raise
+        return subprocess.CompletedProcess(list(argv), process.returncode, out, err)
+
+    def converse(self, argv: Sequence[str], folder: str) -> subprocess.Popen[bytes]:
+        entered = subprocess.Popen(
+            self.enter(argv, folder),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=environment(None),
+            start_new_session=True,
+        )
+        self.follow(entered)
+        return entered
+
+    def follow(self, entered: subprocess.Popen[bytes]) -> None:
+        """When the world is closed, wait for this process, too."""
+        self._entered = [process for process in self._entered if process.poll() is None] + [entered]
+
+    def release(self) -> None:
+        """Let all processes in these namespaces end, without waiting for them."""
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+
+    def processes(self) -> list[subprocess.Popen[bytes]]:
+        return [self._process, *self._entered]
+
+    def close(self) -> None:
+        self.release()
+        wait_for_all(self.processes())
+
+
+def _refused(complaint: str) -> LocalError:
+    reason = next((f"{path} is {bad}" for path, bad in _FORBIDDEN.items() if read_proc(path) == bad), "")
+    if os.geteuid() == 0:
+        hint = "in a container: run it with --privileged"
+    elif reason:
+        hint = f"{reason}, which keeps users from making namespaces: ask root to change it, or run this as root"
+    else:
+        hint = "run this as root, or where users may make user namespaces"
+    return LocalError("no-namespaces", f"private network namespaces cannot be made here: {complaint}", hint)
+
+
+def environment(extra: Mapping[str, str] | None) -> dict[str, str]:
+    """The caller's environment, but with another home, and without the folders of a session on the machine."""
+    own = {name: value for name, value in as_installed().items() if not name.startswith("XDG_")}
+    return own | {"PATH": path(), "HOME": HOME} | dict(extra or {})
