@@ -13,8 +13,8 @@ never calls another actor and never waits for one.
     mesh_supervision.py, makers.py, reloading.py, endings.py
                              the parts of the root actor
     device.py                one WireGuard interface; `interface` opens and changes it, `device_target` works out what
-                             it should look like, `device_pace` decides when to plan
+                             it should look like, `device_throttle` decides when to plan
     daemon.py                `smeg-node`
 
-Start with `base.py` and `wiring.py`. `docs/actors.md` lists what each actor hears and says.
+Start with `base.py` and `wiring.py`. `docs/actors.md` lists the messages of each actor.
 """

@@ -39,7 +39,7 @@ class Settings:
     keepalive: int = 25
     """The interval at which clients send packets to keep their NAT mapping open."""
     public_endpoints: tuple[PublicEndpoint, ...] = ()
-    """The places at which others reach this host. If empty, the addresses that the Gossip actor finds are used."""
+    """The endpoints at which others reach this host. If empty, the addresses that the Gossip actor finds are used."""
     ip_discovery: Literal["outgoing", "peers"] = "outgoing"
     """Whether this host publishes only its own addresses, or before them those at which other members see it."""
     wireguard_port: int = 51820

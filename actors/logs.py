@@ -50,9 +50,9 @@ class TextLines(logging.Formatter):
         level = f"{record.levelname.lower():<9}"
         if self._coloured:
             level = f"\x1b[{_COLOURS.get(level.strip(), 0)}m{level}\x1b[0m"
-        said = " ".join(f"{name}={_word(value)}" for name, value in sorted(_fields(record).items()))
-        line = f"{_time(record)} [{level}] {record.getMessage():<30} {said}".rstrip()
-        return f"{line}\n{_hidden(self.formatException(record.exc_info))}" if record.exc_info else line
+        fields = " ".join(f"{name}={_quoted(value)}" for name, value in sorted(_fields(record).items()))
+        line = f"{_time(record)} [{level}] {record.getMessage():<30} {fields}".rstrip()
+        return f"{line}\n{_redact(self.formatException(record.exc_info))}" if record.exc_info else line
 
 
 class JsonLines(logging.Formatter):
@@ -64,16 +64,16 @@ class JsonLines(logging.Formatter):
             "timestamp": _time(record),
         }
         if record.exc_info:
-            line["exception"] = _hidden(self.formatException(record.exc_info))
+            line["exception"] = _redact(self.formatException(record.exc_info))
         return json.dumps(line, default=repr)
 
 
 def _fields(record: logging.LogRecord) -> Mapping[str, object]:
     found = getattr(record, "fields", {})
-    return {name: _public(value) for name, value in found.items()} if isinstance(found, Mapping) else {}
+    return {name: _redact_value(value) for name, value in found.items()} if isinstance(found, Mapping) else {}
 
 
-def _public(value: object) -> object:
+def _redact_value(value: object) -> object:
     """The value without anything that might be a key or a token, in case one was logged by mistake."""
     match value:
         case str():
@@ -83,14 +83,14 @@ def _public(value: object) -> object:
         case bool() | int() | float() | None:
             return value
         case list() | tuple() | set() | frozenset():
-            return [_public(each) for each in value]
+            return [_redact_value(each) for each in value]
         case dict():
-            return {str(name): _public(each) for name, each in value.items()}
+            return {str(name): _redact_value(each) for name, each in value.items()}
         case _:
-            return _hidden(repr(value))
+            return _redact(repr(value))
 
 
-def _hidden(text: str) -> str:
+def _redact(text: str) -> str:
     """A text from the program without tokens, and without bytes as Python shows them."""
     return _TOKEN.sub(r"\1…", _BYTES.sub("<bytes>", text))
 
@@ -99,7 +99,7 @@ def _time(record: logging.LogRecord) -> str:
     return datetime.fromtimestamp(record.created, UTC).isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def _word(value: object) -> str:
+def _quoted(value: object) -> str:
     """The value as text. It is quoted if it could be taken for several fields, or if it could control a terminal."""
     text = str(value)
     plain = text.isprintable() and not set(text) & set(" ='\"\\")

@@ -93,7 +93,7 @@ class MeshGroup:
 
     def _device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
         settings = self._cast.settings
-        told = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": settings.name}
+        variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": settings.name}
         return m.DeviceConfigured(
             stored.id,
             settings.mtu,
@@ -101,7 +101,7 @@ class MeshGroup:
             Mode(settings.forwarding),
             settings.routes.of(stored.id, stored.name).bridge,
             bool(settings.routes.behind),
-            replace(settings.hooks.of(stored.id, stored.name), told=told),
+            replace(settings.hooks.of(stored.id, stored.name), told=variables),
             tuple(sorted(settings.routes.behind)),
             settings.packet_filter == "manage",
         )
@@ -149,7 +149,7 @@ class MeshGroup:
         asks = settings.ip_discovery == "peers" and not settings.public_endpoints
         found = tuple(PublicEndpoint(each) for each in (*(self._seen if asks else ()), *self._underlay.addresses))
         public = settings.public_endpoints or found
-        gossip = tuple(Endpoint(place.host, place.port or self._underlay.port) for place in public)
+        gossip = tuple(Endpoint(each.host, each.port or self._underlay.port) for each in public)
         # Either no other member has said where it sees this host, or the router may still open ports.
         provisional = (asks and not self._seen) or self._cast.port_mapping is not None
         role = Wish(settings.role)

@@ -1,5 +1,4 @@
-"""The actor that asks the router to keep ports open for this host, and tells each mesh where they are, to publish
-it."""
+"""The actor that asks the router to keep ports open for this host. Each mesh gets the public endpoints to publish."""
 
 from __future__ import annotations
 
@@ -19,19 +18,17 @@ from smeg.edges.system.port_mapping import PortMappings
 from smeg.edges.system.router import OwnPort, has_announced, listen_for_announcements
 from smeg.errors import LocalError, Problem
 
-AGAIN, LONGEST_AGAIN = 15.0, 300.0
+RETRY_FIRST, RETRY_MAX = 15.0, 300.0
 """seconds until a router that did not open the ports is asked again. The time doubles with each failure, up to the
 second value."""
-GATHER = 0.5
+REQUEST_DELAY = 0.5
 """seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
-    """The result of asking the router."""
-
-    places: Mapping[OwnPort, Endpoint]
-    look_again: float
+class RouterAnswered:
+    endpoints: Mapping[OwnPort, Endpoint]
+    renew_after: float
     """seconds until the router has to be asked again."""
     problem: Problem | None = None
 
@@ -49,9 +46,9 @@ class PortMappingActor(Actor):
         """The UDP ports of the tunnels, by mesh."""
         self._published: dict[str, tuple[Endpoint, Endpoint] | None] = {}
         """The endpoints of gossip and of the tunnels, by mesh. None if the ports are not open."""
-        self._ask_at: float | None = None
-        self._asking = False
-        self._backoff = Backoff(None, AGAIN, LONGEST_AGAIN, inf)
+        self._request_at: float | None = None
+        self._is_waiting = False
+        self._backoff = Backoff(None, RETRY_FIRST, RETRY_MAX, inf)
         self._version = 0
         self._problem = ""
 
@@ -72,17 +69,17 @@ class PortMappingActor(Actor):
             case m.Readable():
                 if self._announcements is None or not has_announced(self._announcements):
                     return []
-            case Answered():
+            case RouterAnswered():
                 return self._answered(message, now)
             case m.Tick():
-                self._ask()
+                self._request()
                 return []
         # This is also done if the host has another address, because it may be behind another router.
-        self._ask_at = min(now + GATHER, self._ask_at or now + GATHER)
+        self._request_at = min(now + REQUEST_DELAY, self._request_at or now + REQUEST_DELAY)
         return []
 
     def next_deadline(self) -> float | None:
-        return None if self._asking or self._gossip is None or not self._tunnels else self._ask_at
+        return None if self._is_waiting or self._gossip is None or not self._tunnels else self._request_at
 
     def release(self) -> None:
         self._thread.submit(self._mappings.close)
@@ -93,41 +90,41 @@ class PortMappingActor(Actor):
             self._announcements.close()
         self._thread.shutdown(wait=False)
 
-    def _ask(self) -> None:
+    def _request(self) -> None:
         assert self._gossip is not None
         wanted = (self._gossip, *self._tunnels.values())
         # Heartbeats come as datagrams to the UDP port with the number of the gossip port. If they cannot, they come
         # over connections.
         beats = (("UDP", self._gossip[1]),)
-        self._asking, self._ask_at = True, None
+        self._is_waiting, self._request_at = True, None
 
-        def ask() -> None:
+        def request() -> None:
             try:
-                places = self._mappings.keep_open(wanted, beats)
-                self.address.tell(Answered(places, self._mappings.next_look()))
+                endpoints = self._mappings.keep_open(wanted, beats)
+                self.address.tell(RouterAnswered(endpoints, self._mappings.next_look()))
             except LocalError as error:
-                self.address.tell(Answered({}, 0.0, error.problem))
+                self.address.tell(RouterAnswered({}, 0.0, error.problem))
 
-        self._thread.submit(ask)
+        self._thread.submit(request)
 
-    def _answered(self, answer: Answered, now: float) -> Iterable[Message]:
-        self._asking = False
+    def _answered(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
+        self._is_waiting = False
         if answer.problem is None:
             self._backoff.succeeded()
-        wait = answer.look_again if answer.problem is None else self._backoff.failed(now)
-        self._ask_at = min(now + wait, self._ask_at or now + wait)
-        gossip = answer.places.get(self._gossip) if self._gossip is not None else None
+        wait = answer.renew_after if answer.problem is None else self._backoff.failed(now)
+        self._request_at = min(now + wait, self._request_at or now + wait)
+        gossip = answer.endpoints.get(self._gossip) if self._gossip is not None else None
         out: list[Message] = []
         for mesh, port in self._tunnels.items():
-            tunnel = answer.places.get(port)
+            tunnel = answer.endpoints.get(port)
             if answer.problem is None and (gossip is None or tunnel is None):
                 # This port has been wanted only since the router was asked.
                 continue
-            places = (gossip, tunnel) if gossip is not None and tunnel is not None else None
-            if mesh not in self._published or self._published[mesh] != places:
-                self._published[mesh] = places
+            endpoints = (gossip, tunnel) if gossip is not None and tunnel is not None else None
+            if mesh not in self._published or self._published[mesh] != endpoints:
+                self._published[mesh] = endpoints
                 self._version += 1
-                out.append(m.PortsOpened(mesh, self._version, places))
+                out.append(m.PortsOpened(mesh, self._version, endpoints))
         if answer.problem is not None:
             out += [m.Alarm("", answer.problem)] if not self._problem else []
         elif self._problem:

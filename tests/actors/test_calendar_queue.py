@@ -59,9 +59,7 @@ def test_events_come_by_their_time_and_at_one_time_in_the_order_of_asking(
 
 @QUICK
 @given(st.lists(WAITS, max_size=20), st.lists(st.sampled_from([0.0, BUCKET / 5]), max_size=20))
-def test_what_is_asked_for_in_the_bucket_that_is_being_emptied_comes_in_its_place(
-    first: list[float], later: list[float]
-) -> None:
+def test_an_event_that_is_added_to_the_current_bucket_comes_in_order(first: list[float], later: list[float]) -> None:
     queue, model = CalendarQueue(), SortedList()
     for time in first:
         queue.add(time, print, model.add(time))

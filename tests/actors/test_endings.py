@@ -87,7 +87,7 @@ def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
     assert len(numbers) == 4 + 2 * len(OF_A_MESH)
 
 
-def test_who_is_spoken_to_ends_after_who_speaks() -> None:
+def test_a_receiver_is_stopped_after_its_senders() -> None:
     order = [role for roles, _ in STAGES for role in roles]
     assert order[0] is Role.CONTROL, "nobody asks for anything any more"
     assert order.index(Role.MESH) < order.index(Role.MEMBERSHIP) < order.index(Role.DEVICE) < order.index(Role.GOSSIP)

@@ -63,7 +63,7 @@ def test_a_traceback_follows_its_line_of_text(capsys: pytest.CaptureFixture[str]
 
 
 @pytest.mark.parametrize("form", ["text", "json"])
-def test_what_is_less_urgent_than_was_asked_for_is_not_written(form: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_events_below_the_configured_level_are_not_written(form: str, capsys: pytest.CaptureFixture[str]) -> None:
     configure_logs("warning", form)
     for level in ("debug", "info", "warning", "error"):
         log(level, f"about {level}", {})

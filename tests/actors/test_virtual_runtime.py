@@ -297,7 +297,7 @@ def test_a_full_inbox_drops_and_counts_but_never_the_order_to_end() -> None:
     assert not address.alive
 
 
-def test_a_crash_runs_no_hook_and_what_was_on_its_way_reaches_nobody() -> None:
+def test_a_crash_runs_no_hook_and_drops_the_waiting_messages() -> None:
     runtime = VirtualRuntime(1)
     host, other = runtime.host("a"), runtime.host("b")
     probe, address = started(host)
@@ -318,7 +318,7 @@ def test_a_crash_runs_no_hook_and_what_was_on_its_way_reaches_nobody() -> None:
     assert again.got == [m.Resolved()]
 
 
-def test_what_comes_before_the_directory_waits_for_it() -> None:
+def test_a_message_that_comes_before_the_directory_waits_for_it() -> None:
     runtime = VirtualRuntime(1)
     host = runtime.host("a")
     probe = Probe(host)
@@ -333,7 +333,7 @@ def test_what_comes_before_the_directory_waits_for_it() -> None:
     assert [message.mesh for message in probe.got] == ["first", "second", "third"]
 
 
-def test_an_older_directory_does_not_replace_a_newer_one_and_newcomers_hear_what_they_missed() -> None:
+def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> None:
     runtime = VirtualRuntime(1)
     host = runtime.host("a")
     teller, tell = started(host)

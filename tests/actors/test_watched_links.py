@@ -231,7 +231,7 @@ def test_one_that_comes_back_is_reached_again_whatever_was_tried_before(place: P
     assert observer.until(lambda: observer.reaches(PEER))
 
 
-def test_a_connection_that_it_made_to_us_is_watched_as_well(place: Place, port: int) -> None:
+def test_an_inbound_connection_is_watched_as_well(place: Place, port: int) -> None:
     observer = place.observer({PEER: at(port)})
     observer.watch(PEER)
     daemon = place.daemon(PEER, port, calls=observer.port)
@@ -275,7 +275,7 @@ def test_a_client_is_never_dialled(place: Place, port: int) -> None:
     assert observer.failures("connection refused: nobody listens there") == 0
 
 
-def test_what_we_close_ourselves_is_no_evidence(place: Place, port: int) -> None:
+def test_a_connection_that_this_node_closes_is_no_evidence(place: Place, port: int) -> None:
     observer = place.observer({PEER: at(port)}, Limits(idle=0.3))
     daemon = place.daemon(PEER, port)
     observer.watch(PEER)
@@ -286,7 +286,7 @@ def test_what_we_close_ourselves_is_no_evidence(place: Place, port: int) -> None
     assert not observer.until(lambda: observer.evidence or observer.count("dialled"), seconds=0.3)
 
 
-def test_who_is_not_watched_is_no_evidence_and_is_tried_ever_more_rarely(place: Place, port: int) -> None:
+def test_an_unwatched_member_gives_no_evidence_and_is_dialled_less_and_less_often(place: Place, port: int) -> None:
     observer, daemon = reached(place, port)
     place.kill(daemon)
     assert observer.until(lambda: observer.evidence)
@@ -297,7 +297,7 @@ def test_who_is_not_watched_is_no_evidence_and_is_tried_ever_more_rarely(place: 
     assert observer.evidence == []
 
 
-def test_a_host_that_falls_silent_after_its_daemon_went_down_is_told(place: Place, port: int) -> None:
+def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(place: Place, port: int) -> None:
     observer, daemon = reached(place, port)
     place.kill(daemon)
     assert observer.until(lambda: REFUSED in observer.evidence)
@@ -307,7 +307,7 @@ def test_a_host_that_falls_silent_after_its_daemon_went_down_is_told(place: Plac
     assert observer.until(lambda: SILENT in observer.evidence)
 
 
-def test_every_mesh_that_watches_a_key_is_told(place: Place, port: int) -> None:
+def test_evidence_goes_to_every_mesh_that_watches_the_key(place: Place, port: int) -> None:
     observer, daemon = reached(place, port)
     there = members(WORK, {WORK.founder("peer"): at(port)})
     ((key, member),) = there.members.items()
@@ -320,7 +320,7 @@ def test_every_mesh_that_watches_a_key_is_told(place: Place, port: int) -> None:
     assert set(observer.evidence) == {REFUSED, m.LinkRefused(WORK.id, key)}
 
 
-def test_what_waits_for_a_connection_goes_out_over_the_one_that_is_made_to_us(place: Place, port: int) -> None:
+def test_a_held_message_is_sent_over_a_new_inbound_connection(place: Place, port: int) -> None:
     observer = place.observer({PEER: at(port)})
     observer.write_to(PEER)
     assert observer.count("messages-out") == 0
@@ -331,7 +331,7 @@ def test_what_waits_for_a_connection_goes_out_over_the_one_that_is_made_to_us(pl
     assert observer.count("messages-out") == 2
 
 
-def test_who_alone_says_where_this_host_is_seen_makes_it_dial_another(place: Place, port: int) -> None:
+def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(place: Place, port: int) -> None:
     other = HOME.founder("other")
     observer = place.observer({PEER: at(port), other: at(free_port())})
     place.daemon(PEER, port)

@@ -192,7 +192,7 @@ keys = st.binary(min_size=KEY, max_size=KEY)
 
 
 @given(beats, keys, st.integers(0, 2**32 - 1))
-def test_what_was_sealed_is_unsealed(sealed: Any, key: bytes, counter: int) -> None:
+def test_a_sealed_datagram_is_unsealed_as_it_was(sealed: Any, key: bytes, counter: int) -> None:
     full = seal(bytes(NUMBER), key, counter, sealed)
     assert unseal(full, key)[::2] == (counter, sealed)
     known = unseal(full, key)[1]

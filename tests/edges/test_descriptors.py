@@ -10,7 +10,7 @@ from smeg.edges.gossip.descriptors import measure, own_address, round_trip, sour
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
-def test_both_ends_of_a_connection_are_known_and_what_it_has_brought(host: str) -> None:
+def test_the_kernel_reports_both_ends_of_a_connection_and_its_received_bytes(host: str) -> None:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.create_server((host, 0), family=family) as server:
         one = socket.create_connection(server.getsockname()[:2])

@@ -32,7 +32,7 @@ def main() -> None:
                 print(None)
 
 
-def test_an_interface_answers_whom_it_expects_and_no_stranger() -> None:
+def test_an_interface_answers_only_the_expected_key() -> None:
     from tests.nodes import make_world
 
     with make_world() as world:

@@ -38,7 +38,7 @@ def test_members_talk_both_ways_over_one_connection_of_either_family(outside: Ou
     assert server.count("connections-in") == client.count("connections-out") == 1
 
 
-def test_what_cannot_be_sent_is_refused_and_counted(outside: Outside) -> None:
+def test_an_unsendable_message_is_refused_and_counted(outside: Outside) -> None:
     node = outside.node()
 
     assert not node.transport.send(bytes(32), MESH, b"M", b"x")
@@ -63,7 +63,7 @@ def test_a_batch_is_bounded_and_says_that_there_is_more(outside: Outside) -> Non
     assert [message.payload for batch in batches for message in batch.messages] == payloads
 
 
-def test_what_the_descriptor_tells_no_more_is_still_pending(outside: Outside) -> None:
+def test_a_message_that_the_descriptor_no_longer_reports_is_still_pending(outside: Outside) -> None:
     server, client = outside.pair(Limits(batch=1))
     until(lambda: server.transport.reaches(client.key), server, client)
     for _ in range(2):
@@ -101,7 +101,7 @@ def test_malformed_messages_of_a_member_are_dropped_by_reason_and_the_next_is_re
     }
 
 
-def test_the_same_message_goes_to_several_and_only_to_whom_it_can(outside: Outside) -> None:
+def test_a_spread_message_goes_to_every_connected_receiver(outside: Outside) -> None:
     server, client = outside.pair()
     other = outside.node()
     other.transport.admit(frozenset({client.key}))
@@ -115,7 +115,7 @@ def test_the_same_message_goes_to_several_and_only_to_whom_it_can(outside: Outsi
     assert (client.count("messages-out"), client.count("dropped-no-connection")) == (2, 1)
 
 
-def test_a_port_in_use_is_named_with_a_way_out(outside: Outside) -> None:
+def test_a_port_in_use_is_reported_with_a_hint(outside: Outside) -> None:
     first = outside.node()
 
     with pytest.raises(LocalError) as raised:

@@ -72,7 +72,7 @@ def test_an_answer_comes_by_whichever_connection_there_is(outside: Outside) -> N
     assert asker.count("dropped-guest-channel") == 1
 
 
-def test_a_guest_who_is_put_off_gets_in_later_and_what_it_queued_arrives(outside: Outside) -> None:
+def test_a_guest_that_has_to_wait_gets_in_later_and_its_queued_message_arrives(outside: Outside) -> None:
     server, curve = outside.node(NO_GUESTS), new_secret(os.urandom)
     dealer = outside.dealer(server, curve)
     dealer.send_multipart([MESH.encode(), b"J", b"patient"])
@@ -83,7 +83,7 @@ def test_a_guest_who_is_put_off_gets_in_later_and_what_it_queued_arrives(outside
     assert server.messages[0].payload == b"patient"
 
 
-def test_a_joiner_who_was_put_off_connects_by_itself_once_it_is_admitted(outside: Outside) -> None:
+def test_a_joiner_that_had_to_wait_connects_by_itself_once_it_is_admitted(outside: Outside) -> None:
     server, joiner = outside.node(NO_GUESTS), outside.node()
     joiner.dial(server)
     assert until(lambda: Reason.HANDSHAKE_TIMEOUT in joiner.reasons(), server, joiner)
@@ -124,7 +124,7 @@ def test_a_key_that_is_no_point_of_the_curve_is_reported_and_harms_nothing(outsi
     assert until(lambda: server.messages, server, client)
 
 
-def test_two_who_claim_one_routing_id_are_both_not_heard_nor_reached(outside: Outside) -> None:
+def test_two_clients_that_claim_one_routing_id_are_both_ignored(outside: Outside) -> None:
     server = outside.node()
     claimants = [outside.member(server, claim=b"mine") for _ in range(2)]
     for claimant in claimants:
@@ -179,7 +179,7 @@ print("alive")
 """
 
 
-def test_who_claims_the_routing_id_that_would_come_next_cannot_guess_it() -> None:
+def test_a_client_cannot_guess_the_next_routing_id() -> None:
     # The first random numbers of a C library without a seed. They are the same in every process.
     first = [0x6B8B4567, 0xE43C9869, 0xF4B0DC51]
     script = CLAIMS_OF_IDS_TO_COME.replace("FIRST_NUMBERS", repr(first))

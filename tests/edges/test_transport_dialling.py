@@ -47,7 +47,7 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
 
 
 @pytest.mark.parametrize("host", [HOST, "::1"])
-def test_who_dials_is_told_from_which_address_it_came(outside: Outside, host: str) -> None:
+def test_a_dialling_node_learns_from_which_address_it_came(outside: Outside, host: str) -> None:
     server, client = outside.node(), outside.node()
     client.dial(server, host)
     assert until(lambda: client.told(AddressReported), server, client)
@@ -138,7 +138,7 @@ def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_ref
     }
 
 
-def test_one_endpoint_given_for_two_keys_serves_the_first_and_the_second_is_told(outside: Outside) -> None:
+def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside: Outside) -> None:
     server, client = outside.pair()
     liar = x25519_public(new_secret(os.urandom))
     client.transport.dial(liar, (server.at("::ffff:127.0.0.1"),), time.monotonic())
@@ -151,7 +151,7 @@ def test_one_endpoint_given_for_two_keys_serves_the_first_and_the_second_is_told
 
 
 @pytest.mark.parametrize("host", ["example.org", "fe80::1%lo", "0.0.0.0", "::", "ff02::1", "", "127.0.0.1:1;::2"])
-def test_what_is_no_address_to_connect_to_is_refused(outside: Outside, host: str) -> None:
+def test_an_endpoint_that_is_no_usable_address_is_refused(outside: Outside, host: str) -> None:
     client = outside.node()
     client.transport.dial(bytes(32), (Endpoint(host, 1000), Endpoint(HOST, 0)), time.monotonic())
     client.step()
@@ -195,7 +195,7 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
     assert not client.transport.reaches(server.key)
 
 
-def test_who_cannot_be_reached_and_is_not_asked_for_is_dialled_no_more(outside: Outside) -> None:
+def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
     client = outside.node(Limits(idle=0.5, retry_first=0.02, retry_max=0.1))
     client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
 
@@ -231,7 +231,7 @@ def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_
     assert until(lambda: (client.transport.next_deadline() or 0.0) > time.monotonic() + 20.0, client)
 
 
-def test_the_end_of_the_last_connection_that_a_member_made_is_told_and_ends_its_way_out(outside: Outside) -> None:
+def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outside) -> None:
     server, client = outside.pair()
     assert until(lambda: server.transport.reaches(client.key), server, client)
     client.transport.close()
@@ -241,7 +241,7 @@ def test_the_end_of_the_last_connection_that_a_member_made_is_told_and_ends_its_
     assert not server.transport.reaches(client.key)
 
 
-def test_a_connection_that_we_cut_has_not_ended_by_itself(outside: Outside) -> None:
+def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Outside) -> None:
     server, guest = outside.node(Limits(guest_seconds=0.3)), outside.node(Limits(retry_first=50.0, retry_max=50.0))
     guest.dial(server)
 
@@ -264,7 +264,7 @@ def test_connections_from_an_address_that_this_host_has_lost_are_made_anew_at_on
     assert len(client.told(Disconnected)) == 1
 
 
-def test_who_made_a_connection_to_an_address_that_this_host_has_lost_is_reached_by_it_no_more(outside: Outside) -> None:
+def test_an_inbound_connection_to_a_lost_address_is_no_longer_used(outside: Outside) -> None:
     server, client = outside.pair()
     assert until(lambda: server.transport.reaches(client.key), server, client)
     server.transport.addresses_lost({HOST}, time.monotonic())
@@ -274,7 +274,7 @@ def test_who_made_a_connection_to_an_address_that_this_host_has_lost_is_reached_
     assert server.told(InboundClosed) == [InboundClosed(client.key)]
 
 
-def test_who_has_moved_is_followed_to_where_it_is_now(outside: Outside) -> None:
+def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) -> None:
     curve = new_secret(os.urandom)
     before, after = outside.node(curve=curve), outside.node(curve=curve)
     client = outside.node()

@@ -86,7 +86,7 @@ def test_a_message_without_end_is_cut_before_it_fills_the_memory(outside: Outsid
     assert not server.messages
 
 
-def test_who_stays_without_being_a_member_is_cut_and_members_stay(outside: Outside) -> None:
+def test_a_guest_that_stays_too_long_is_cut_and_members_stay(outside: Outside) -> None:
     server = outside.node(Limits(guest_seconds=0.8, silent=0.4))
     guest, member = outside.dealer(server), outside.member(server)
     guest.send_multipart([MESH.encode(), b"J", b"x"])
@@ -99,7 +99,7 @@ def test_who_stays_without_being_a_member_is_cut_and_members_stay(outside: Outsi
     assert server.count("connections-cut") == 1
 
 
-def test_who_connects_and_never_says_a_word_is_cut_first(outside: Outside) -> None:
+def test_a_silent_connection_is_cut_first(outside: Outside) -> None:
     server = outside.node(Limits(silent=0.3))
     silent = outside.dealer(server)
 
@@ -231,7 +231,7 @@ def test_empty_messages_count_too(outside: Outside) -> None:
     assert until(lambda: server.count("dropped-member-rate") == 200, server)
 
 
-def test_whoever_asks_little_for_much_draws_a_bounded_amount(outside: Outside) -> None:
+def test_the_bytes_sent_to_one_member_are_limited(outside: Outside) -> None:
     server, asker = outside.pair(TIGHT)
     assert [server.transport.send(asker.key, MESH, b"M", bytes(49_000)) for _ in range(5)] == [True] * 2 + [False] * 3
     assert server.count("dropped-receiver-rate") == 3
@@ -246,7 +246,7 @@ def test_a_strangers_large_message_counts_as_many(outside: Outside) -> None:
     assert len(server.messages) == 1
 
 
-def test_whose_membership_ended_has_a_guests_time_on_its_connection() -> None:
+def test_the_connection_of_a_former_member_has_the_timeout_of_a_guest() -> None:
     with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as one:
         connections = Connections(Limits(guest_seconds=10.0))
         connections.opened(one.fileno(), 0.0)

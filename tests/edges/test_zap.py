@@ -86,7 +86,7 @@ def test_members_are_let_in_without_a_rate_limit() -> None:
     assert policy.decide(KEY, 0.0) is ZapStatus.ALLOW
 
 
-def test_guests_come_in_at_a_rate_and_are_otherwise_put_off() -> None:
+def test_guests_come_in_at_a_limited_rate() -> None:
     policy = make_policy(rate=1.0, burst=2.0)
 
     assert [policy.decide(KEY, 0.0) for _ in range(3)] == [ZapStatus.ALLOW, ZapStatus.ALLOW, ZapStatus.LATER]
@@ -114,7 +114,7 @@ def test_an_allowance_never_gives_more_than_its_burst_and_rate(rate: float, burs
     assert taken <= burst + rate * (now - 1000.0) + 1e-6
 
 
-def test_what_is_granted_is_kept_until_it_is_taken_and_is_bounded() -> None:
+def test_granted_tokens_are_kept_until_they_are_taken_and_are_bounded() -> None:
     allowance = Allowance(1.0, 3.0)
     for _ in range(5):
         allowance.grant(4.0, 10.0)
@@ -150,7 +150,7 @@ channels = st.binary(min_size=1, max_size=1).filter(lambda channel: channel not 
 
 
 @given(meshes, channels, st.binary(max_size=200))
-def test_what_is_packed_is_parsed_as_it_was(mesh: str, channel: bytes, payload: bytes) -> None:
+def test_a_packed_message_is_parsed_as_it_was(mesh: str, channel: bytes, payload: bytes) -> None:
     assert frames.parse(frames.pack(mesh, channel, payload)) == frames.Frames(mesh, channel, payload)
 
 

@@ -48,7 +48,7 @@ PING_GAP = 2.5
 datagrams do not reach it."""
 FULL_REPEATS = 3
 """times that a heartbeat is sent in full before it is left out, because some datagrams may be lost. A member that pings
-this node may have got none of them, so the count begins anew."""
+this node may have got none of them, so the count starts again."""
 PIGGYBACK_TIME = 0.6 * BEAT_EVERY
 """seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
 BATCH = 64

@@ -1,8 +1,8 @@
 """The dialling socket. It connects to servers whose CURVE keys are known, and tries until a hello is answered.
 
-Each attempt is one `connect` under a new routing id. libzmq's own reconnecting is put off for ever, because it has no
-jitter and cannot go on to another endpoint. This file does not look at the messages on a connection. Before the other
-end has answered, only the hello is sent.
+Each attempt is one `connect` under a new routing id. libzmq's own reconnecting is switched off by an endless delay,
+because it has no jitter and cannot go on to another endpoint. This file does not look at the messages on a connection.
+Before the other end has answered, only the hello is sent.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ class Dialler:
         return target.endpoints
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """`curve` is at these endpoints now. A connection to any other endpoint is closed and made anew."""
+        """`curve` is at these endpoints now. A connection to any other endpoint is closed and dialled again."""
         target = self._target(curve, endpoints, now)
         if target is None or target.attempt is None or target.attempt.endpoint in target.endpoints:
             return
@@ -127,7 +127,7 @@ class Dialler:
             self._reconnect(target, target.attempt, now)
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
-        """This host has lost these addresses. Connections from them are dead, and are made anew at once."""
+        """This host has lost these addresses. Connections from them are dead, and are dialled again at once."""
         for target in self._targets.values():
             attempt = target.attempt
             if attempt is None or attempt.descriptor is None or own_address(attempt.descriptor) not in addresses:
@@ -138,7 +138,7 @@ class Dialler:
                 self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
-        """Check as often as these limits say whether connections are alive. The open connections are made anew
+        """Check as often as these limits say whether connections are alive. The open connections are dialled again
         for that."""
         set_keepalive(self.socket, limits)
         self._unacknowledged = limits.unacknowledged

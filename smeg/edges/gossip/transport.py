@@ -158,14 +158,14 @@ class Transport:
         return tuple(self._dialler)
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """The dialled node `curve` has moved to these endpoints. A connection to its old endpoint is closed and made
-        anew."""
+        """The dialled node `curve` has moved to these endpoints. A connection to its old endpoint is closed and
+        dialled again."""
         self._dialler.moved(curve, endpoints, now)
         self._mark_touched()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
         """This host has lost these addresses. Connections from or to them are dead, but TCP would notice that only
-        after a long time. So the connections that this node made are made anew, and those that others made are
+        after a long time. So the connections that this node made are dialled again, and those that others made are
         ended."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)

@@ -1,4 +1,4 @@
-"""Limits how much data may be on its way over a connection that gossip needs too, so that it hardly delays gossip.
+"""Limits how much data may be in flight on a connection that gossip needs too, so that it hardly delays gossip.
 
 The receiver acknowledges messages by their numbers. More may be sent as long as the oldest message without an
 acknowledgement is younger than the round-trip time plus `MAX_DELAY`. So a queue, wherever it is, delays gossip by at
@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from math import inf
 
 MIN_WINDOW = 32 * 1024
-"""bytes that may be on their way, however long that takes."""
+"""bytes that may be in flight, however long that takes."""
 MAX_DELAY = 0.1
 """seconds by which gossip may be delayed."""
 ACK_TIMEOUT = 3.0
-"""seconds after which no acknowledgement is expected any more, because the connection has ended or was made anew."""
+"""seconds after which no acknowledgement is expected any more, because the connection has ended or was replaced."""
 RTT_PERIOD = 10.0
-"""seconds after which the shortest round-trip time is measured anew, because the path may have changed."""
+"""seconds after which the shortest round-trip time is measured again, because the path may have changed."""
 _NUMBERS = 2**32
 
 
