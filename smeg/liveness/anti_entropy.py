@@ -1,7 +1,7 @@
 """Compares the two digests in a heartbeat with this node's own, and has a lasting difference repaired.
 
 One digest stands for the replica of the membership documents, which the Membership actor repairs. The other stands for
-the members that are reported dead, which this file sends to the other node.
+the members that are reported dead, which `Dissemination` repairs.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class AntiEntropy:
             repair_states = self.is_lost_client(sender, beat) and self._state_repairs.take(sender, now)
         else:
             return []
-        out = self._dissemination.send_deaths(sender) if repair_states else []
+        out = self._dissemination.repair(sender) if repair_states else []
         return [*out, m.RootDiffers(self._recipients.mesh, sender)] if repair_root else out
 
     def is_lost_client(self, sender: NodeKey, beat: Beat) -> bool:

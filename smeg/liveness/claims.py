@@ -18,7 +18,7 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import KEPT_EPOCHS, Refresh
 from smeg.liveness.suspicion import HOLD_TIME, FlapDamping
 from smeg.schedule import Schedule
-from smeg.wire import Word, chunks, pack
+from smeg.wire import Word, chunks
 
 FLOOD_EVERY = 0.05
 """seconds for which updates are collected into one message. The first is sent at once."""
@@ -74,15 +74,20 @@ class Dissemination:
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Raises `RemoteError`."""
         out: list[Message] = []
+        missed_refutations: list[StateUpdate] = []
         for raw in items:
             if self._states.is_duplicate(raw):
                 continue
             update = read_update(raw)
             self._refresh.check(update.epoch)
-            if update.member == self._own:
+            if (refutation := self._states.refutation_of(update)) is not None:
+                missed_refutations.append(refutation)
+            elif update.member == self._own:
                 out += self._refute(update, sender, now)
             elif self._is_plausible(update) and not self._hold_back(update, sender, now):
                 self._apply(update, sender, now)
+        if missed_refutations and self._recipients.may_correct(sender, now):
+            out += self._send([sender], missed_refutations)
         return out + self._flood(now)
 
     def _is_plausible(self, update: StateUpdate) -> bool:
@@ -129,10 +134,6 @@ class Dissemination:
         if update.state is MemberState.ALIVE:
             return []
         self._alarm.count(sender, update.raw, now)
-        refutation = self._states.newest(self._own)
-        if refutation is not None and update.incarnation < refutation.incarnation:
-            # Only the sender has missed the refutation.
-            return [self._send_one(sender, refutation)] if self._recipients.may_correct(sender, now) else []
         if self._refresh.epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
             # This node's answer to a later epoch refutes the update.
             return [self._epochs.send_history(sender)] if self._recipients.may_correct(sender, now) else []
@@ -149,8 +150,7 @@ class Dissemination:
         if not self._recipients.may_correct(member, now):
             return []
         report = self._states.deaths.get(member)
-        history = self._epochs.send_history(member)
-        return [history] if report is None else [self._send_one(member, report), history]
+        return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
 
     # Sending.
 
@@ -181,12 +181,10 @@ class Dissemination:
         self._expire_recent(now)
         return self._send(new_neighbours, [update for _, update in self._recent.values()]) if new_neighbours else []
 
-    def send_deaths(self, to: NodeKey) -> list[Message]:
-        return self._send([to], list(self._states.deaths.values()))
+    def repair(self, to: NodeKey) -> list[Message]:
+        """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""
+        return [*self._send([to], list(self._states.deaths.values())), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
         payloads = chunks(Word.CLAIMS, (update.raw for update in updates))
         return [message for payload in payloads for message in self._recipients.send_all(to, payload)]
-
-    def _send_one(self, to: NodeKey, update: StateUpdate) -> Message:
-        return self._recipients.send(to, pack(Word.CLAIMS, [update.raw]))

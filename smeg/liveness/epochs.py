@@ -162,14 +162,16 @@ class Epochs:
 
     def _fetch(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
-        refresh = self._refresh
-        missing = refresh.missing_twice() if self._leadership.challenge is None else refresh.missing()
-        if not missing & ~self._dead_bits():
+        refresh, to = self._refresh, self._recipients.for_answers()
+        # The leader is pruned for missing this one epoch, and some peers may ignore this node. So all of them are
+        # asked.
+        is_urgent = self._leadership.is_challenge_open()
+        if not is_urgent and not refresh.missing_twice() & ~self._dead_bits():
             self._fetch_at = None
             return []
         again = now + FETCH_EVERY * refresh.grace
         self._fetch_at = again if again < refresh.answers_due_at() else None
-        return self._recipients.send_all(self._choose(self._recipients.for_answers()), refresh.request())
+        return self._recipients.send_all(to if is_urgent else self._choose(to), refresh.request())
 
     def _announce(self, now: float) -> list[Message]:
         """Send the newest epoch to a random neighbour, which replies if it knows a later one. This also connects a

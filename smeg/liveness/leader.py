@@ -54,7 +54,7 @@ class Leadership:
         self._last_change_at = 0.0
         self._next_epoch_at: float | None = None
         """None unless this node leads."""
-        self.challenge: int | None = None
+        self._challenge: int | None = None
         """The epoch that the leader has to answer."""
         self._isolated_intervals = ISOLATED_INTERVALS[0]
 
@@ -71,7 +71,7 @@ class Leadership:
         self._end_calm(now)
         leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.dead), None)
         if leader != self.leader:
-            self.leader, self._waiting_since, self.challenge = leader, now, None
+            self.leader, self._waiting_since, self._challenge = leader, now, None
         if leader != self._own:
             self._next_epoch_at = None
         elif self._next_epoch_at is None:
@@ -109,7 +109,7 @@ class Leadership:
         """An epoch that begins less than an interval before the timeout is a challenge, whoever has started it."""
         is_isolated_peer = self._isolation.is_active and self._recipients.is_peer
         is_late = self.leader not in (None, self._own) and now > self._timeout_at() - self._interval
-        self.challenge = epoch if is_late and not is_isolated_peer else None
+        self._challenge = epoch if is_late and not is_isolated_peer else None
         self._waiting_since = now
         self._isolated_intervals = self._random.uniform(*ISOLATED_INTERVALS)
         if self._next_epoch_at is not None:
@@ -117,7 +117,7 @@ class Leadership:
 
     def _timeout_at(self) -> float:
         """When this node stops waiting for the next epoch, or for the answer to the challenge."""
-        if self.challenge is not None:
+        if self._challenge is not None:
             return self._waiting_since + self._refresh.grace
         if self._isolation.since is not None:
             # The isolation has ended calm times, in which the last epoch may have been long ago.
@@ -126,15 +126,21 @@ class Leadership:
         calm_extra = CALM_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
         return self._waiting_since + (SILENT_EPOCHS + calm_extra) * self._interval
 
+    def is_challenge_open(self) -> bool:
+        """Whether the leader has been challenged, and its answer is missing."""
+        if self._challenge is None or self.leader is None:
+            return False
+        return not self._refresh.answered_after(self.leader, self._challenge - 1)
+
     def is_epoch_due(self, schedule: Schedule) -> bool:
         """Whether this node has to start an epoch now. Also prunes a leader that has failed its challenge."""
         if self.leader in (None, self._own) or self.leader in self._states.dead:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):
             return False
-        if self.challenge is None:
+        if self._challenge is None:
             return True
-        if not self._refresh.answered_after(self.leader, self.challenge - 1):
+        if self.is_challenge_open():
             self._states.prune(self.leader, self._refresh.epoch, schedule.now)
-        self.challenge = None
+        self._challenge = None
         return False

@@ -119,8 +119,12 @@ class MemberStates:
     def long_dead(self, now: float) -> set[NodeKey]:
         return {key for key, since in self._dead_since.items() if since < now - RECENT_DEATH}
 
-    def newest(self, key: NodeKey) -> StateUpdate | None:
-        return self._newest.get(key)
+    def refutation_of(self, update: StateUpdate) -> StateUpdate | None:
+        """The update by which a member has refuted this report of its death, if it has."""
+        known = self._newest.get(update.member)
+        if known is None or known.state is not MemberState.ALIVE or update.state is MemberState.ALIVE:
+            return None
+        return known if update.incarnation < known.incarnation else None
 
     def incarnation(self, key: NodeKey) -> int:
         known = self._newest.get(key)

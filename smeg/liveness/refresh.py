@@ -199,14 +199,12 @@ class Refresh:
         """The payload that asks for answers: it contains none."""
         return self.message((), ())
 
-    def missing(self) -> int:
-        """The members that have not answered the newest epoch, as bits by rank."""
-        return self._expected & ~(self._answers[self.epoch] | self._excused[self.epoch])
-
     def missing_twice(self) -> int:
         """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
         before = self.epoch - 1
-        return self.missing() & ~(self._answers[before] | self._excused[before]) if before in self._answers else 0
+        if before not in self._answers:
+            return 0
+        return self._expected & ~(self._answers[before] | self._excused[before] | self._answers[self.epoch])
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""

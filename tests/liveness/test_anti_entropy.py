@@ -12,7 +12,7 @@ from tests.liveness.liveness_bench import FAST, FIRST, LAST, MESH, PEERS, SECOND
 from tests.standing_mesh import StandingMesh
 
 
-def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths() -> None:
+def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_the_answers() -> None:
     node = OneCore(SECOND, detection=FAST)
     claim = StateUpdate(LAST, 0, 0, MemberState.DEAD)
     node.receive(pack(Word.CLAIMS, [claim.raw]))
@@ -21,6 +21,7 @@ def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths() -> N
         node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), PEERS[2])
         node.pass_time(0.5)
     assert (PEERS[2], pack(Word.CLAIMS, [claim.raw])) in node.sent()
+    assert (PEERS[2], node.core._refresh.history()) in node.sent()
 
 
 def repaired_with(node: OneCore, sender: NodeKey, *roots: bytes) -> list[float]:

@@ -12,7 +12,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
-from smeg.wire import Word, pack
+from smeg.wire import Word, pack, unpack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
 
 FAST = Detection()
@@ -130,6 +130,20 @@ def test_a_client_whose_peers_have_dropped_it_learns_from_others_that_the_leader
         client.emitted.clear()
     assert leader not in client.pruned
     assert client.leader == leader
+
+
+def test_a_client_that_challenges_the_leader_asks_all_its_contacts_for_the_answer() -> None:
+    """By the clocks of some contacts its certificate may have expired since they answered its ping."""
+    client = OneCore(CLIENT, detection=FAST)
+    client.receive(refresh(1, {1: EVERYBODY}))
+    client.pass_time(2 * FAST.interval)
+    for key in PEERS:
+        client.receive(pack(Word.PONG, []), key)
+    while client.epochs == [1] and client.now < 200.0:
+        client.pass_time(0.1)
+    client.emitted.clear()
+    client.pass_time(GRACE / 2)
+    assert {to for to, payload in client.sent(Word.REFRESH) if len(unpack(payload)[1]) == 1} == set(PEERS)
 
 
 def test_a_client_among_the_contacts_gets_all_answers_once() -> None:

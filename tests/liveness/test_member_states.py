@@ -206,10 +206,10 @@ def test_a_death_is_recent_for_half_a_minute() -> None:
 def test_a_member_that_left_leaves_nothing_behind() -> None:
     states = MemberStates(GRACE)
     for kind in MemberState:
-        states.merge(StateUpdate(ONE, 0, 1, kind), 0.0, outdated=False)
+        states.merge(StateUpdate(ONE, 1, 1, kind), 0.0, outdated=False)
     states.prune(ONE, 1, 0.0)
     states.forget(ONE)
-    assert (states.digest, len(states.dead), states.newest(ONE)) == (0, 0, None)
+    assert (states.digest, len(states.dead), states.incarnation(ONE)) == (0, 0, 0)
 
 
 # Refutations.
@@ -336,6 +336,15 @@ def test_many_deaths_at_once_are_reported_together() -> None:
 
 
 # Members that missed an update.
+
+
+def test_a_member_that_sends_a_refuted_report_gets_the_refutation() -> None:
+    node, refutation = OneCore(SECOND), StateUpdate(LAST, 1, 0, MemberState.ALIVE)
+    node.receive(updates(refutation))
+    node.pass_time(1.0)
+    node.emitted.clear()
+    node.receive(updates(StateUpdate(LAST, 0, 0, MemberState.DEAD)), THIRD)
+    assert node.sent() == [(THIRD, updates(refutation))]
 
 
 def test_a_new_neighbour_gets_the_recent_updates() -> None:
