@@ -172,7 +172,7 @@ def _tally(statuses: Counter[int]) -> str:
 
 def _play(run: Run, quiet: bool) -> tuple[Play | None, int]:
     """Play a run, print the result and write its record. Returns None for the result if the run failed before the
-    meshes were formed and quiet.
+    meshes were formed and idle.
 
     Raises `LocalError` if its world cannot play it.
     """

@@ -52,7 +52,7 @@ class Checks:
     """The highest rate so far in messages a second, and the host that sent at this rate."""
 
     def begin(self) -> None:
-        """The meshes are formed and quiet."""
+        """The meshes are formed and idle."""
         for host in self.truth.hosts:
             self.addresses[host] = self._own_addresses(host)
         # Hosts that are off have addresses, too. The running members know them.
@@ -336,7 +336,7 @@ def _lost(pair: Pair, way: Way) -> str:
 
 
 def _difference(template: str, found: frozenset[str] | set[str], right: frozenset[str] | set[str]) -> str:
-    """The belief that a host should have instead of `found`. `template` is a sentence with {} for the names."""
+    """Describes how `found` differs from `right`. `template` is a sentence with {} for the names."""
     parts = [f"should not {template.format(_names(found - right))}"] if found - right else []
     parts += [f"should {template.format(_names(right - found))}"] if right - found else []
     return " and ".join(parts)

@@ -22,7 +22,7 @@ class HostChooser:
         self._stage = stage
         self._random = Random(f"{seed}/choosing")
         self.subjects: dict[int, tuple[str, ...]] = {}
-        """The hosts of each event, by its place in the timeline."""
+        """The hosts of each event, by its index in the timeline."""
         self._drawn: dict[int, tuple[str, ...]] = {}
         """The hosts that were drawn for each selector of a check."""
 

@@ -1,7 +1,7 @@
 """The world in which a scenario is played, as the director sees it: what can be done there, and what can be observed.
 
 A script can be played in two worlds. Before the run, `limits` lists what a world cannot do or observe. Hosts have the
-names that the script gives them. Times are seconds since the meshes were formed and quiet.
+names that the script gives them. Times are seconds since the meshes were formed and idle.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Limit:
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """The beliefs of a daemon about one of its meshes."""
+    """A daemon's view of one of its meshes."""
 
     knows: Hashable
     """Equal for two daemons that have the same documents."""
@@ -120,7 +120,7 @@ class Stage(Protocol):
     def now(self) -> float: ...
 
     def set_up(self, observer: Observer) -> None:
-        """Make the hosts and their meshes, and wait until all is quiet. That is time 0."""
+        """Make the hosts and their meshes, and wait until they are idle. That is time 0."""
 
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if a daemon fails by itself."""
@@ -133,7 +133,7 @@ class Stage(Protocol):
     # Observations.
 
     def seen(self, host: str, mesh: str) -> Seen | None:
-        """The beliefs of a daemon. None if it is not up, or not in that mesh."""
+        """A daemon's view of a mesh. None if it is not up, or not in that mesh."""
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
         """The addresses in the overlay of all members that a host knows, by name."""

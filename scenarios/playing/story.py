@@ -37,14 +37,14 @@ class TimeSeries:
         self._sampled_at = 0.0
 
     def begin(self) -> None:
-        """The meshes are formed and quiet."""
+        """The meshes are formed and idle."""
         self._states = {host: self._state(host) for host in self._truth.hosts}
         self._before = self._topology()
         self._sent = dict(self._stage.sent())
         self._take_sample(0.0)
 
     def done(self, act: Act, event: int, now: float) -> None:
-        """An action was carried out. `event` is the place of its event in the timeline."""
+        """An action was carried out. `event` is the index of its event in the timeline."""
         if len(self._actions) < MAX_CHANGES:
             self._actions.append((round(now, 6), event, act.undo))
         # Certificates expire when all clocks say so. So one clock may end the membership of hosts whose clocks jumped
@@ -124,7 +124,7 @@ class TimeSeries:
         return standing.value if member or standing in (Standing.OFF, Standing.DOWN) else OUTSIDE
 
     def _topology(self) -> list[list[Any]]:
-        """For each host: its state, the places of its meshes in the list, and its relay if it is a client."""
+        """For each host: its state, the indexes of its meshes in the list, and its relay if it is a client."""
         truth = self._truth
         return [
             [

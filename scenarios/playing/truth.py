@@ -1,6 +1,6 @@
 """Records what has really happened to the hosts of a run, by the actions of the script.
 
-The checks compare the beliefs of the daemons with this. It depends only on actions and times, so it is the same in all
+The checks compare the views of the daemons with this. It depends only on actions and times, so it is the same in all
 worlds.
 """
 
@@ -18,7 +18,7 @@ SETTLES = 5.0
 CLIENT_FAILOVER = 5.0
 """additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
 WAKE_GRACE = 10.0
-"""seconds after a pause for which its own beliefs do not count."""
+"""seconds after a pause for which its own view does not count."""
 
 
 class Standing(Enum):
@@ -200,7 +200,7 @@ class Truth:
         return any(one == host and self.standing[copy] in _ALIVE for copy, one in self.copies.items())
 
     def is_cut_off(self, host: str) -> bool:
-        """Whether the link of a host is cut, at least in one direction. Then its beliefs need not be right."""
+        """Whether the link of a host is cut, at least in one direction. Then its view need not be right."""
         return any(host in those for those in (self.mute, self._deaf, self._cut, self._lost))
 
     def uncertain(self) -> frozenset[str]:
@@ -225,7 +225,7 @@ class Truth:
         return not self.sides or self.sides.get(one, -1) == self.sides.get(other, -1)
 
     def should_be_silent(self, mesh: str, host: str) -> frozenset[str]:
-        """The members that a host should think dead once all is quiet."""
+        """The members that a host should think dead once the mesh has settled."""
         return self._silent(mesh, self.sides.get(host, -1)) - {host}
 
     def _silent(self, mesh: str, side: int) -> frozenset[str]:
@@ -248,7 +248,7 @@ class Truth:
         return now <= max(back)
 
     def counts(self, host: str, now: float) -> bool:
-        """Whether the beliefs of a host should be right: it is up, its link is good, and it was not paused a
+        """Whether the view of a host should be right: it is up, its link is good, and it was not paused a
         moment ago."""
         sound = self.running(host) and not self.is_cut_off(host) and not self.doubled(host)
         return sound and now > self._woke.get(host, -inf) + self._wake_grace

@@ -14,7 +14,7 @@ class Verdict:
     about: str
     held: bool
     at: float
-    """When the verdict was certain, in seconds since the meshes were formed and quiet."""
+    """When the verdict was certain, in seconds since the meshes were formed and idle."""
     what: str
     """How the expectation was met, or what was wrong."""
     since: float = 0.0
@@ -34,7 +34,7 @@ class PlayedEvent:
 
     at: float
     place: int
-    """The place in the timeline."""
+    """The index in the timeline."""
     line: int
     name: str
     hosts: tuple[str, ...]
@@ -49,7 +49,7 @@ class Play:
     done: tuple[PlayedEvent, ...]
     hosts: tuple[str, ...]
     sent: Mapping[str, tuple[int, int]]
-    """The messages and bytes that each host has sent since the meshes were formed and quiet."""
+    """The messages and bytes that each host has sent since the meshes were formed and idle."""
     seen: Mapping[str, Any]
     """The record of `Observations`, as JSON values."""
     marks: tuple[str, ...]

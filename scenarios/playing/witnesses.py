@@ -35,8 +35,8 @@ class Observations:
         self.false: list[FalseDeath] = []
         self.circles: list[tuple[float, tuple[str, ...]]] = []
         self.changes: list[tuple[float, str, str, tuple[str, ...], tuple[str, ...]]] = []
-        """Changes of belief: the time, the host, the mesh, the members that the host thinks dead from now on, and those
-        that it thinks alive."""
+        """The time, the host, the mesh, the members that the host thinks dead from now on, and those that it thinks
+        alive."""
         self.left_out = 0
         """The number of names beyond `MOST_CHANGES`."""
         self.notes: list[tuple[float, str, str]] = []
@@ -56,8 +56,8 @@ class Observations:
         now = self._now
         if now < 0:
             return
-        # A client counts peers from which it hears nothing as down until it hears otherwise. But it prunes nobody
-        # because of that. A host that is no longer a member hears nobody, and nobody hears it.
+        # Only pruning counts as a false death, because a client may think a silent peer down. A host that is no longer
+        # a member receives nothing, so it may prune anybody.
         for subject in pruned if host in self._truth.members[mesh] else ():
             if not self._truth.may_be_thought_dead(subject, host, now):
                 self.false.append(FalseDeath(now, mesh, subject, host))
@@ -78,7 +78,7 @@ class Observations:
         if len(self.told) < MOST_CHANGES:
             self.told.add((host, what))
         if len(self.notes) < MOST_NOTES:
-            # Notes from before the meshes were quiet get the time 0.
+            # Notes from before the meshes were idle get the time 0.
             self.notes.append((round(max(0.0, self._now), 6), host, what))
 
     def record(self) -> dict[str, Any]:

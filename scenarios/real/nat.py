@@ -92,7 +92,7 @@ class Nat:
         return str(self.router.address(4) + 256 * self._moves)
 
     def move(self) -> None:
-        """Give the NAT another outer address. Open connections are forgotten, and their other ends are not told."""
+        """Give the NAT another outer address. Open connections are forgotten, and their other ends are not notified."""
         # Otherwise, a packet in the middle of a connection would open it again, and the other end would answer with a
         # reset.
         self._at_router("sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0")

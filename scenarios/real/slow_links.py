@@ -21,7 +21,7 @@ from itertools import count
 LATE = 0.04
 """seconds."""
 MOST_FRAMES = 50_000
-"""frames that are on their way. Further frames are lost."""
+"""frames that are in flight. Further frames are lost."""
 BATCH = 64
 LARGEST = 1 << 17
 """bytes of a frame that the kernel has not cut into segments yet."""
@@ -44,7 +44,7 @@ class Pace:
 
 @dataclass(slots=True)
 class Air:
-    """All frames that are on their way."""
+    """All frames that are in flight."""
 
     chance: random.Random
     _waiting: list[tuple[float, int, socket.socket, bytes]] = field(default_factory=list)

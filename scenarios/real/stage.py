@@ -40,7 +40,7 @@ INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 own."""
 IDLE_TIMEOUT = 60.0
 SETTLED = 3.0
-"""seconds for which everything has to be quiet. Twice as long with several meshes, or if a host advertises a
+"""seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
 network."""
 LOOP_PROBE_INTERVAL = 0.5
 """seconds between two packets of a pair that are sent to find loops."""

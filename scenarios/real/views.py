@@ -1,4 +1,4 @@
-"""Asks real daemons again and again what they believe: members, liveness, leader, and the digest of their documents.
+"""Polls real daemons for their views: members, liveness, leader, and the digest of their documents.
 
 Each daemon is asked twice a second, all at the same time. Their events show what has changed in between, so that
 nothing is missed. If a daemon does not answer, its last view counts until it is too old.
@@ -30,7 +30,7 @@ Rows = Mapping[str, Mapping[str, Any]]
 
 @dataclass(slots=True)
 class View:
-    """The beliefs of a daemon about one mesh."""
+    """A daemon's view of one mesh."""
 
     digest: str = ""
     rows: Rows = field(default_factory=dict)
@@ -108,7 +108,7 @@ class Views:
         if isinstance(answer, Problem):
             return
         if answer["run"] != self._since[0]:
-            # Another daemon runs now, which does not have the beliefs of the earlier one.
+            # Another daemon runs now, which does not have the view of the earlier one.
             self._silent.clear()
         self._since = (answer["run"], answer["next"])
         for event in answer["events"]:

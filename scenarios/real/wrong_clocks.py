@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 
 LOOK = 0.05
-"""seconds between two looks at the file."""
+"""seconds between two reads of the file."""
 SITECUSTOMIZE = "from scenarios.real.wrong_clocks import mislead\n\nmislead({path!r})\n"
 
 

@@ -63,7 +63,7 @@ class Group:
     advertises: tuple[IPv6Network, ...] = ()
     """The networks behind each host."""
     certified: Seconds = NO_TIME
-    """How long the hosts' certificates are valid, counted from the moment at which the meshes are formed and quiet. 0
+    """How long the hosts' certificates are valid, counted from the moment at which the meshes are formed and idle. 0
     means as long as the mesh's."""
     speaks: Literal["this", "later"] = "this"
     """The version of the daemons. A later one sends fields and messages that this one does not know."""
@@ -80,7 +80,7 @@ class Event:
     name: str
     """The event's `as`, or its verb."""
     at: Seconds | None = None
-    """The time since the moment at which the meshes were formed and quiet."""
+    """The time since the moment at which the meshes were formed and idle."""
     after: Check | None = None
     """A check that must hold first. It is made after the previous event."""
     wait: Seconds = NO_TIME

@@ -23,7 +23,7 @@ NAMED = 3
 @dataclass(frozen=True, slots=True)
 class MistakeLog:
     lines: Mapping[str, int]
-    """The lines of meshes and bridges, by their places in the script: `meshes.demo`, …"""
+    """The lines of meshes and bridges, by their keys in the script: `meshes.demo`, …"""
     wrong: Callable[[int, str, str, str], None]
     near: Callable[[str, Collection[str]], str]
     """Says what was expected instead of an unknown name: the most similar known name, or a list of all of them."""

@@ -67,10 +67,9 @@ class SimulatedActions:
             check_nats(act, self._stage.groups)
         match action:
             case a.Partition():
-                network.partition(*(self._curves(side) for side in act.sides))
+                # The sides contain all hosts. They are set by name, because two hosts may have the same key.
                 for number, side in enumerate(act.sides, 1):
                     for name in side:
-                        # Two hosts with the same key may be on different sides.
                         self._stage.players[name].station.side = number
             case a.Heal():
                 network.heal()
@@ -115,9 +114,6 @@ class SimulatedActions:
             case _:
                 for name in act.hosts:
                     self._do_to(self._stage.players[name], action, act.undo)
-
-    def _curves(self, side: tuple[str, ...]) -> list[bytes]:
-        return [self._stage.players[name].station.curve for name in side]
 
     def _do_to(self, player: Player, action: a.Action, undo: bool) -> None:
         match action:

@@ -223,7 +223,7 @@ class Network:
         station.heard.clear()
 
     def power_off(self, station: Station) -> None:
-        """The host has lost its power, so others are not told."""
+        """The host has lost its power, so others are not notified."""
         station.state, station.receiver = State.OFF, None
         station.heard.clear()
 

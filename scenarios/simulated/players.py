@@ -73,7 +73,7 @@ class CountedTunnels(Counted, CarriedDevice):
 
 @dataclass(slots=True)
 class DaemonView:
-    """The beliefs of a daemon about one mesh, according to the last messages to its console."""
+    """A daemon's view of one mesh, according to the last messages to its console."""
 
     members: m.MembersChanged | None = None
     silent: frozenset[NodeKey] = frozenset()
@@ -266,7 +266,7 @@ class Player(Host):
 
     def dial(self, other: Player) -> None:
         """This host sends something to another, with which it may have no connection yet. If a client gets a new
-        connection, it is told, so that it wakes its tunnels."""
+        connection, it is notified, so that it wakes its tunnels."""
         if not self._is_connected(other) and other not in self._dialled:
             self._dialled.add(other)
             self.world.runtime.call(self.world.runtime.time + RECONNECT_DELAY, self._check_connection, other)

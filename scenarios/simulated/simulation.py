@@ -114,7 +114,7 @@ class Host:
     # Faults.
 
     def crash(self) -> None:
-        """The host loses its power. Others are not told, and the disk stays."""
+        """The host loses its power. Others are not notified, and the disk stays."""
         self.world.network.power_off(self.station)
         self._runtime.crash()
 

@@ -34,7 +34,7 @@ from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 WARM_UP = 12.0
-"""seconds that hosts need at least after their start until they are quiet."""
+"""seconds that hosts need at least after their start until they are idle."""
 IDLE_TIMEOUT = 60.0
 HANDSHAKE_INTERVAL = 5.0
 """seconds, as in the daemon."""

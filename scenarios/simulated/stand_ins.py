@@ -122,7 +122,7 @@ class Reaches:
 
 
 class Prober(Actor):
-    """Plays the prober actor. It is told what it would find."""
+    """Plays the prober actor. A message gives it the result of its probe."""
 
     role = Role.PROBER
 

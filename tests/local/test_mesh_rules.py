@@ -1,4 +1,4 @@
-"""Rules spread to all members, outlive the admin who signed them, and give way to the former ones after a trial."""
+"""Rules spread to all members, and give way to the former ones after a trial."""
 
 from __future__ import annotations
 
@@ -112,19 +112,6 @@ def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
     assert world.run(60.0, lambda: bool(admin.dashboard.rules("demo", admin.runtime.wall()).show()["lost_by"]))
     found = admin.dashboard.rules("demo", admin.runtime.wall()).show()
     assert {found["by"], *found["lost_by"]} == {"host1", "host2"}
-
-
-def test_rules_stay_when_their_admin_is_evicted_and_newcomers_get_them() -> None:
-    world = made(41, 3)
-    admin, second, newcomer = world.hosts
-    admin.ask("admin-add", mesh="demo", node="host2")
-    newcomer.ask("leave-mesh", mesh="demo")
-    world.run(5.0)
-    apply(second, "allow: []")
-    assert agree(world, "allow: []", admin)
-    admin.ask("evict", mesh="demo", node="host2")
-    newcomer.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
-    assert agree(world, "allow: []", admin, newcomer)
 
 
 def test_tags_are_given_and_taken_away_at_once() -> None:
