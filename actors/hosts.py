@@ -10,9 +10,9 @@ from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.edges.system.short_names import Network, ShortNames
-from smeg.edges.wireguard.exit_guard import own_networks
 from smeg.errors import LocalError
 from smeg.names.hosts_file import without
 from smeg.names.zone import Zone
@@ -29,10 +29,10 @@ whether devices have expired."""
 
 
 def _clashing(meshes: Iterable[Network]) -> list[Network]:
-    """The IPv4 networks of meshes in which this host has no IPv4, because it is in a network with the same
+    """The IPv4 networks of meshes in which this host has no IPv4, because it reaches another network with the same
     addresses."""
-    links = [link for link in own_networks() if isinstance(link, IPv4Network)]
-    return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, links))]
+    routed = routed_ipv4()
+    return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
 
 
 class HostsActor(Actor):

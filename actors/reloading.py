@@ -63,12 +63,25 @@ class Reloading:
         switch = self._makers.cast.switch
         if switch is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
-        return [*self._apply(switch(request.command, request.arguments), now), m.Reply(request.ticket, {})]
+        reloaded = switch(request.command, request.arguments)
+        out = self._apply(reloaded, now, request)
+        return out if Role.EXIT in reloaded.replaced else [*out, *self._confirm(request)]
 
-    def _apply(self, reloaded: Reloaded, now: float) -> Iterable[Message]:
+    def _confirm(self, request: m.Request) -> Iterable[Message]:
+        """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
+        addresses = self._supervision.addresses([(Role.EXIT, "")])
+        for address in addresses:
+            address.tell(request)
+        return [] if addresses else [m.Reply(request.ticket, {})]
+
+    def _replace(self, role: Role, request: m.Request | None, now: float) -> Iterable[Message]:
+        out = self._restart_actor(role, now)
+        return [*out, *self._confirm(request)] if request is not None and role is Role.EXIT else out
+
+    def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
         changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
-        return self._reconfigure(reloaded, now)
+        return self._reconfigure(reloaded, request, now)
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
@@ -94,7 +107,7 @@ class Reloading:
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
         self._supervision.note(Problem("reload-failed", problem.message, hint))
 
-    def _reconfigure(self, reloaded: Reloaded, now: float) -> Iterable[Message]:
+    def _reconfigure(self, reloaded: Reloaded, request: m.Request | None, now: float) -> Iterable[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
         self._makers.cast = reloaded.cast
         self.warn_of_unused()
@@ -107,5 +120,5 @@ class Reloading:
         for role in reloaded.replaced:
             for address in self._supervision.addresses([(role, "")]):
                 address.tell(m.Release())
-            out += self._endings.stop([(role, "")], GROUP_LIMIT, now, partial(self._restart_actor, role))
+            out += self._endings.stop([(role, "")], GROUP_LIMIT, now, partial(self._replace, role, request))
         return [*out, self._supervision.report()]

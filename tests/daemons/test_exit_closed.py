@@ -143,7 +143,6 @@ def test_one_command_each_makes_an_exit_and_uses_it(places: Places) -> None:
     wait_for("the exit is known", lambda: near.call("exits")["exits"] != [], 20)
     user = places.busy_user()
     near.call("exit", use=True, node="", or_direct=False)
-    wait_for("the filter is loaded", (near.host.folder / "state/exit.nft").exists, 10)
     before = places.seen()
     assert [line(user), line(user)] == ["ConnectionResetError"] * 2, "connections from before end at once"
     user.communicate(b"\n", 10)

@@ -14,6 +14,7 @@ from smeg.edges.system.filter_keeper import FilterKeeper
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.sysctls import read_forwarding, turn_on
 from smeg.edges.wireguard.netlink_errors import device_gone
+from smeg.edges.wireguard.offer import remove_unused
 from smeg.edges.wireguard.rtnetlink import Link, Links, check_mtu, check_name, check_permission
 from smeg.edges.wireguard.rules_table import RulesTable
 from smeg.errors import Problem
@@ -144,6 +145,7 @@ class HostBackend(ABC):
                     kept.close()
             if spec is not None:
                 RulesTable(spec.name).remove()
+                remove_unused()
         finally:
             for each in (links, self._watch):
                 if each is not None:
