@@ -42,8 +42,8 @@ class Body(BaseModel):
 
 class NewMesh(Body):
     name: Label = Field(examples=["paris"])
-    ipv4: MeshRange | None = Field(
-        None, description="All members get IPv4 addresses in this network.", examples=["10.20.0.0/16"]
+    ipv4: MeshRange | Literal["none"] | None = Field(
+        None, description="The IPv4 network of the members. Default: an unused one.", examples=["10.20.0.0/16"]
     )
 
 

@@ -17,7 +17,7 @@ from smeg.api.reading import Mesh
 from smeg.cli.exporting import made_static
 from smeg.cli.inviting import JOIN_TIMEOUT, join_arguments
 from smeg.cli.reaching import ping_along
-from smeg.cli.sharing import set_ipv4
+from smeg.cli.sharing import start_ipv4
 from smeg.local.codes import is_code, parse_code
 
 router = APIRouter()
@@ -40,8 +40,7 @@ class Rotated(BaseModel):
 def new_mesh(daemon: Asked, body: bodies.NewMesh) -> Response:
     """Create a mesh. This node becomes its first member and has its admin key."""
     created = daemon.ask("new-mesh", {"name": body.name})
-    if body.ipv4:
-        set_ipv4(daemon.ask, created["mesh"]["id"], body.ipv4)
+    start_ipv4(daemon.ask, created, body.ipv4)
     return json(created, 201)
 
 

@@ -81,8 +81,8 @@ main.add_command(exit_, "exit")
 
 @main.command("new-mesh")
 @click.argument("name")
-@click.option("--ipv4", type=sharing.mesh_range, metavar="RANGE",
-              help="Give all members IPv4 addresses in this network, such as 10.20.0.0/16.")  # fmt: skip
+@click.option("--ipv4", type=sharing.mesh_range_or_none, metavar="RANGE|none",
+              help="The IPv4 network of the members, such as 10.20.0.0/16. Default: an unused one.")  # fmt: skip
 @with_settings
 def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
     """Create a mesh with this node as its first member.
@@ -90,8 +90,7 @@ def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
     This node gets its admin key, and so can invite and evict others.
     """
     result = settings.ask("new-mesh", {"name": name})
-    if ipv4 is not None:
-        sharing.set_ipv4(settings.ask, result["mesh"]["id"], ipv4)
+    sharing.start_ipv4(settings.ask, result, ipv4)
     settings.show(result, views.made_mesh)
 
 

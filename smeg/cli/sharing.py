@@ -139,12 +139,12 @@ def mesh_range_or_none(text: str) -> str:
     return text if text == NONE else mesh_range(text)
 
 
-def start_ipv4(ask: Ask, mesh_id: str, net: str | None = None) -> None:
+def start_ipv4(ask: Ask, made: Mapping[str, Any], net: str | None = None) -> None:
     """Give the members of a new mesh IPv4 addresses in the network `net`, or `NONE`. The default is a network that this
-    host does not use. Raises `LocalError`."""
-    net = net or _unused_range(mesh_id)
+    host does not use. `made` is the answer to `new-mesh`. Raises `LocalError`."""
     if net != NONE:
-        set_ipv4(ask, mesh_id, net)
+        mesh_id = made["mesh"]["id"]
+        set_ipv4(ask, mesh_id, net or _unused_range(mesh_id))
 
 
 def _unused_range(mesh_id: str) -> str:

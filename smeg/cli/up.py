@@ -32,6 +32,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.reaching import MAX_PINGED, ping_all
 from smeg.cli.service import check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.settling import update_config
+from smeg.cli.sharing import start_ipv4
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import ID_SHOWN, clean, rows_of
 from smeg.edges.serving.control_group import VIEWERS
@@ -177,7 +178,9 @@ def _find_or_create_mesh(settings: Settings, name: str | None) -> dict[str, Any]
         if name is None:
             # Someone who runs the command again after an eviction expects the old mesh, not a new one.
             _check_not_evicted(settings)
-        return {"did": "made", **settings.ask("new-mesh", {"name": name or _DEFAULT_MESH}, JOIN_TIMEOUT)}
+        created = settings.ask("new-mesh", {"name": name or _DEFAULT_MESH}, JOIN_TIMEOUT)
+        start_ipv4(settings.ask, created)
+        return {"did": "made", **created}
     mesh = known[0]
     reference = {"name": mesh.get("name"), "id": mesh.get("id")}
     return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}

@@ -47,8 +47,8 @@ def meshes(result: Row) -> None:
 def members(result: Row) -> None:
     rows = sorted(rows_of(result, "members"), key=lambda row: cell_text(row, "name"))
     if rows:
-        has_aliases = any(row.get("alias") for row in rows)
-        columns = {title: cell for title, cell in _MEMBER_COLUMNS.items() if has_aliases or title != "ALIAS"}
+        empty = {title for title in ("ALIAS", "IPV4") if not any(row.get(title.lower()) for row in rows)}
+        columns = {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty}
         show_rows(rows, columns, _OPTIONAL)
     else:
         click.echo("no members", err=True)
@@ -310,6 +310,7 @@ _MEMBER_COLUMNS: Mapping[str, Cell] = {
     "SENT": _size("sent"),
     "ADMITTED BY": _admitted_by,
     "PRESHARED KEY": _key_age,
+    "IPV4": "ipv4",
 }
 _DEVICE_COLUMNS: Mapping[str, Cell] = {
     "DEVICE": "name",
@@ -320,5 +321,6 @@ _DEVICE_COLUMNS: Mapping[str, Cell] = {
     "RECEIVED": _size("received"),
     "SENT": _size("sent"),
 }
-_OPTIONAL = ("PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "HANDSHAKE", "ROLE", "ALIAS", "")
+_OPTIONAL = ("PRESHARED KEY", "ADMITTED BY", "SENT", "RECEIVED", "NODE", "ENDPOINTS", "HANDSHAKE", "ROLE", "IPV4",
+             "ALIAS", "")  # fmt: skip
 """The columns that a narrow terminal can do without, the least important first."""

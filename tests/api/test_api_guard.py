@@ -159,7 +159,7 @@ def test_a_refused_request_never_reaches_the_daemon(api: Service, daemon: Canned
         found, _, answer = api.send("POST", PATH, body, headers)
         assert (found, set(json.loads(answer)["error"])) == (status, {"code", "message", "hint"})
     assert not daemon.asked
-    assert api.ask("POST", PATH, {"name": "paris"})[0] == 201
+    assert api.ask("POST", PATH, {"name": "paris", "ipv4": "none"})[0] == 201
     assert [command.name for command in daemon.asked] == ["new-mesh"]
 
 

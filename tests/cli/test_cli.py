@@ -60,7 +60,7 @@ def test_the_version_is_printed_without_a_daemon() -> None:
 @pytest.mark.parametrize(
     ("typed", "command", "arguments"),
     [
-        (["new-mesh", "paris"], "new-mesh", {"name": "paris"}),
+        (["new-mesh", "paris", "--ipv4", "none"], "new-mesh", {"name": "paris"}),
         (["leave-mesh", "par"], "leave-mesh", {"mesh": "par"}),
         (["list-meshes"], "list-meshes", {}),
         (["members", "paris"], "members", {"mesh": "paris"}),
@@ -173,8 +173,9 @@ def test_json_may_stand_before_and_after_the_command(daemon: CannedDaemon, where
 
 @pytest.mark.parametrize(
     "typed",
-    ["new-mesh a", "join-mesh -", "leave-mesh a", "list-meshes", "members a", "status", "status a", "evict a b"],
-)
+    ["new-mesh a --ipv4 none", "join-mesh -", "leave-mesh a", "list-meshes", "members a", "status", "status a",
+     "evict a b"],
+)  # fmt: skip
 def test_every_command_prints_the_daemons_answer_as_json(daemon: CannedDaemon, typed: str) -> None:
     answer = {"healthy": True, "own": ["words"]}
     daemon.answers[typed.split()[0]] = answer

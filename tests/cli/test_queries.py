@@ -126,7 +126,9 @@ def test_the_translation_of_old_names_loses_no_word(words: list[str]) -> None:
         assert new.count("--json") == words.count("--json")
 
 
-@pytest.mark.parametrize("command", ["members paris", "routes", "why x", "plan x", "list-meshes", "new-mesh a"])
+@pytest.mark.parametrize(
+    "command", ["members paris", "routes", "why x", "plan x", "list-meshes", "new-mesh a --ipv4 none"]
+)
 def test_every_result_may_be_yaml(daemon: CannedDaemon, command: str) -> None:
     answer = {"own": ["words", {"no": "2001:db8::1", "yes": None}]}
     daemon.answers[command.split()[0]] = answer

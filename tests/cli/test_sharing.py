@@ -100,6 +100,16 @@ def test_an_admin_signs_the_network_for_the_whole_mesh(daemon: CannedDaemon) -> 
     assert asked(daemon, "set-ipv4")[-1]["range"] == "none"
 
 
+def test_a_new_mesh_has_ipv4_unless_it_is_made_without(daemon: CannedDaemon) -> None:
+    daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
+    daemon.answers["set-ipv4"] = lambda asked: {"range": asked["range"]}
+    assert typed(daemon, "new-mesh", "home", "--ipv4", "none").exit_code == 0
+    assert asked(daemon, "set-ipv4") == []
+    assert typed(daemon, "new-mesh", "home").exit_code == 0
+    (signed,) = asked(daemon, "set-ipv4")
+    assert sharing.mesh_range(signed["range"]) == signed["range"]
+
+
 def test_a_site_is_a_dns_label_however_it_is_written(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("a", "xn--zrich-kva"))
     assert typed(daemon, "share", OFFICE, "--site", "Zürich").exit_code == 0
