@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from ipaddress import IPv6Address
@@ -18,7 +18,7 @@ from smeg.device.left_paths import left_paths
 from smeg.device.member_endpoints import MemberEndpoints, Resolver
 from smeg.device.recursive_routes import outside
 from smeg.device.relays import Relays
-from smeg.device.route_sizes import leading_to
+from smeg.device.route_sizes import ipv4_partners, leading_to
 from smeg.device.trials import Trial, has_session
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Role
@@ -320,10 +320,10 @@ class Target:
         hops = {self._hops.via(key) for key in members}
         return set(self.wireguard_keys(hop for hop in hops if hop is not None).values())
 
-    def members_at(self, addresses: Iterable[IPv6Address]) -> frozenset[NodeKey]:
-        """The other members that have these addresses."""
+    def members_at(self, addresses: Collection[IPv6Address]) -> frozenset[NodeKey]:
+        """The other members that have these addresses, or share their IPv4 networks."""
         found = {key for address in addresses if (key := self.view.members.at(address)) is not None}
-        return frozenset(found - {self.view.own})
+        return frozenset(found - {self.view.own}) | ipv4_partners(addresses, self.view)
 
     def leading_to(self, addresses: Iterable[IPv6Address]) -> frozenset[NodeKey]:
         """The members through which packets go to these addresses outside the mesh."""

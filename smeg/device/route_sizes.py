@@ -8,7 +8,9 @@ from ipaddress import IPv6Address, IPv6Network
 from smeg.device.desired_state import View
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
 from smeg.model.device import DeviceState, Table
+from smeg.model.ipv4 import EVERYTHING
 from smeg.model.load_sharing import OVERLAY_BITS
 from smeg.prefixes import prefix as prefix_of
 
@@ -48,7 +50,17 @@ def _joined(prefix: IPv6Network) -> Iterable[IPv6Network]:
 
 def leading_to(addresses: Iterable[IPv6Address], view: View) -> frozenset[NodeKey]:
     """The members through which these addresses outside the mesh are reached. The longest match counts."""
-    routes = (*view.routes, *view.own_routes)
+    return _longest_matches(addresses, (*view.routes, *view.own_routes))
+
+
+def ipv4_partners(addresses: Iterable[IPv6Address], view: View) -> frozenset[NodeKey]:
+    """The members that have these mapped IPv4 addresses, or share the networks that contain them."""
+    mapped = [address for address in addresses if address in EVERYTHING]
+    routes = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
+    return _longest_matches(mapped, routes) if mapped else frozenset()
+
+
+def _longest_matches(addresses: Iterable[IPv6Address], routes: Iterable[Route]) -> frozenset[NodeKey]:
     vias = {(int(route.prefix.network_address), route.prefix.prefixlen): route.via for route in routes}
     lengths = sorted({length for _, length in vias}, reverse=True)
     found = set()

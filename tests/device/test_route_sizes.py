@@ -9,10 +9,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import wanted
-from smeg.device.route_sizes import leading_to, route_sizes
+from smeg.device.route_sizes import ipv4_partners, leading_to, route_sizes
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
+from smeg.model import ipv4
 from smeg.model.device import Table
 from tests.builders import QUICK
 from tests.device.test_left_paths import view_of
@@ -64,3 +65,11 @@ def test_an_address_outside_belongs_to_the_member_with_the_longest_prefix(
     holding = [route for route in (*own, *forwarded) if address in route.prefix]
     expected = {max(holding, key=lambda route: route.prefix.prefixlen).via} if holding else set()
     assert leading_to([address], view) == expected
+
+
+def test_ipv4_traffic_counts_for_the_member_with_the_address_or_the_shared_network() -> None:
+    owner, sharing, exit_ = OTHERS[:3]
+    vias = {"10.7.0.9/32": owner, "192.168.1.0/24": sharing, "0.0.0.0/0": exit_}
+    view = replace(view_of(OWN), ipv4=tuple(Route(ipv4.read(prefix), via) for prefix, via in vias.items()))
+    for address, expected in (("10.7.0.9", {owner}), ("192.168.1.20", {sharing}), ("10.7.0.1", set())):
+        assert ipv4_partners([IPv6Address(f"::ffff:{address}")], view) == expected

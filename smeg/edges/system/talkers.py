@@ -12,6 +12,9 @@ from smeg.edges.system.pings import IDENTIFIER
 
 _HEADER = 40
 """bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
+_IPV4_HEADER = 20
+"""bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
+_MAPPED = IPv6Address("::ffff:0:0").packed[:12]
 _ETH_P_ALL, _SO_ATTACH_FILTER = 0x0003, 26
 _BYTE_AT, _HALF_AT, _IF_EQUAL, _RETURN = 0x30, 0x28, 0x15, 0x06
 """BPF_LD | BPF_ABS with BPF_B and BPF_H, BPF_JMP | BPF_JEQ, and BPF_RET, of linux/bpf_common.h."""
@@ -42,7 +45,8 @@ class Talkers:
         return self._socket.fileno() if self._socket is not None else None
 
     def seen(self) -> frozenset[IPv6Address]:
-        """The source and destination addresses of packets that passed since the last call."""
+        """The source and destination addresses of packets that passed since the last call. Those of IPv4 are
+        mapped."""
         found: set[IPv6Address] = set()
         try:
             listening = self._socket = self._socket or self._open()
@@ -50,6 +54,8 @@ class Talkers:
                 header = listening.recv(_HEADER)
                 if len(header) == _HEADER and header[0] >> 4 == 6:
                     found |= {IPv6Address(header[8:24]), IPv6Address(header[24:40])}
+                elif len(header) >= _IPV4_HEADER and header[0] >> 4 == 4:
+                    found |= {IPv6Address(_MAPPED + header[12:16]), IPv6Address(_MAPPED + header[16:20])}
         except BlockingIOError:
             pass
         except OSError:
