@@ -50,10 +50,10 @@ MODULES = {
         zone zone_index=index dns_messages
     """,
     "smeg.local": """
-        mesh=core joining introduction company=neighbours own_record=record own_carrier=relay own_standing=standing
+        mesh=core joining introduction=contacts company=neighbours own_record=record own_carrier=relay own_standing=standing
         own_offers=advertisements own_annexes=annexes own_devices=static_clients remembered saving second_daemon
-        discovery authority card_requests mesh_settings=settings guests=eviction_effects
-        finding=dialability
+        discovery authority card_requests mesh_settings=settings guests=evicting
+        finding=reachability
     """,
     "smeg.config": """
         config=configuration config_keys=keys config_reading=reading config_text=writing config_values=values
@@ -122,10 +122,10 @@ NAMES = {
     "smeg.device.relays": "smeg.device.hops",
     "smeg.documents.records": "smeg.documents.removes",
     "smeg.documents.rulings": "smeg.documents.removes",
-    "smeg.membership.core": "smeg.membership.rumours",
+    "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours",
     "smeg.liveness.core": "smeg.liveness.detection",
     "smeg.liveness.failure_detector": "smeg.liveness.beat",
-    "smeg.local.core": "smeg.local.contacts smeg.local.progress smeg.local.publishing",
+    "smeg.local.core": "smeg.local.contacts smeg.local.parting smeg.local.progress smeg.local.publishing",
 }
 """Modules from which some names have moved, and the modules where these names are now."""
 
@@ -135,6 +135,8 @@ RENAMED = """
     Company=Neighbours Deed=Act Deeds=SimulatedActions HeardOffers=ReceivedAdvertisements MAX_WAYS=MAX_PATHS
     Fate=EvictionEffects find_fate=effects_of_evicting following=admitted_below hosted=admitted_by
     Finding=Dialability places=memberships
+    FAREWELLS=EXTRA_RECIPIENTS LEAVE_LINGER=LINGER_AFTER_LEAVE MAX_PRESENTED=MAX_INTRODUCTION_ITEMS
+    said_by=contents_of unite=deduplicate proven=verify_admission trouble=problem_of
     papers=certificates Papers=Certificates is_paper=is_certificate
     Notary=Verifier Offer=Advertisement Offers=Advertisements OffersChanged=AdvertisementsChanged
     OwnCarrier=OwnRelay OwnOffers=OwnAdvertisements Passports=ForeignMembers Pool=CertificateStore
