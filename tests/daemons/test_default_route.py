@@ -19,7 +19,7 @@ from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, x25519_public
 from smeg.model.device import MARK
 from tests.daemons.device_on_host import GOSSIP_PORT
-from tests.nodes import wait_for
+from tests.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
 FAR, WEB, SITE = "2001:db8:7::7", "2001:db8:99::99", "2001:db8:7::/48"
@@ -225,14 +225,33 @@ def test_what_is_forwarded_for_a_public_network_goes_as_without_meshes(places: P
         near.run(["ip", "link", "delete", name])
 
 
+def filter_ignores_suppress_prefixlength() -> bool:
+    """Whether the filter drops answers by a route that a rule with `suppress_prefixlength` leads to, on plain hosts."""
+    with make_world() as world:
+        one, other = world.host("one"), world.host("other")
+        ip(other, "address", "add", f"{WEB}/128", "dev", "lo")
+        one.run(["ip", "link", "add", "decoy", "up", "type", "bridge"])
+        ip(one, "route", "add", "default", "dev", "decoy")
+        ip(one, "route", "add", "default", "via", str(other.address(6)), "table", "7")
+        ip(one, "rule", "add", "priority", "10", "lookup", "main", "suppress_prefixlength", "0")
+        ip(one, "rule", "add", "priority", "20", "lookup", "7")
+        wait_for("it answers without the filter", lambda: pings(one, WEB), SOON)
+        one.run(["nft", "-f", "-"], input=REVERSE_PATH_FILTER)
+        return not pings(one, WEB)
+
+
 def test_a_reverse_path_filter_lets_the_tunnel_live(places: Places) -> None:
     near = places.near
     if near.run(["nft", "-f", "-"], input=REVERSE_PATH_FILTER, check=False).returncode != 0:
         pytest.skip("no nftables here")
     places.set(near, near_wants(unmarked=["::/0", SITE]))
     wait_for("the exit is pinged in the mesh", lambda: pings(near, FAR_INSIDE), SOON)
-    wait_for("somebody outside is pinged through it", lambda: pings(near, WEB), SOON)
-    near.run(["nft", "delete", "table", "inet", "strict"])
+    try:
+        if filter_ignores_suppress_prefixlength():
+            pytest.skip("this kernel's reverse path filter for IPv6 ignores suppress_prefixlength")
+        wait_for("somebody outside is pinged through it", lambda: pings(near, WEB), SOON)
+    finally:
+        near.run(["nft", "delete", "table", "inet", "strict"])
 
 
 def test_packets_from_the_own_address_go_by_their_own_routes(places: Places) -> None:
