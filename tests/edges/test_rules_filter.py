@@ -45,6 +45,19 @@ def passes(source, to, protocol, port):
             return False
 print(json.dumps([passes(*each) for each in json.load(sys.stdin)]))
 """
+ECHO = """
+import socket
+connection = socket.create_server(("::", 53), family=socket.AF_INET6).accept()[0]
+while connection.recv(1):
+    connection.send(b"x")
+"""
+ASKING = """
+import socket, sys
+connection = socket.create_connection((sys.argv[1], 53))
+print("connected")
+while connection.send(b"x") and connection.recv(1):
+    pass
+"""
 PACKETS = [("tcp", 22), ("tcp", 25), ("tcp", 80), ("udp", 25), ("udp", 53), ("icmp", 0)]
 
 
@@ -78,6 +91,21 @@ def test_packets_pass_as_a_simple_model_says() -> None:
             lines = [(address(source), address(WEB), *packet) for source, packet in asked]
             done = client.run([sys.executable, "-c", CLIENT], input=json.dumps(lines))
             assert json.loads(done.stdout) == wanted, rules
+
+
+def test_an_allowed_connection_survives_while_the_table_is_replaced() -> None:
+    rules = [{"from": ["ada"], "ports": [f"{port}/tcp" for port in range(3, 400, 2)]}]
+    with make_world() as world:
+        client, server = world.host("client"), world.host("server")
+        for host, entity in ((client, ADA), (server, WEB)):
+            host.run(["ip", "address", "add", f"{address(entity)}/64", "dev", "eth0", "nodad"])
+        server.start([sys.executable, "-c", ECHO])
+        wait_for("the server listens", lambda: ":53 " in server.run(["ss", "-lnt6"]).stdout, 10)
+        asking = client.start([sys.executable, "-u", "-c", ASKING, address(WEB)])
+        wait_for("the client is connected", lambda: "connected" in asking.log.read_text(), 10)
+        for _ in range(30):
+            load(server, rules)
+        assert asking.running, asking.log.read_text()
 
 
 def address(entity: object) -> str:

@@ -4,15 +4,17 @@ Every packet of a connection is tested, in both directions, by the addresses and
 began (`ct original`). So open connections end as soon as they are no longer allowed. The table only ever refuses: what
 it accepts, other tables can still refuse.
 
-The destination selects a chain `toN`. There a map of ports selects a chain `fromN`, which looks the source up in a set.
-So the time for a packet does not grow with the number of rules or members, and each group of sources is stored once.
+The destination selects a chain `toN`. From there a search tree of chains `portsN` leads to a chain `fromN`, which looks
+the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored once.
+A verdict map cannot replace the tree: while the kernel replaces a table, it misses, and allowed connections are reset.
 """
 
 from __future__ import annotations
 
 import socket
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from math import ceil
 
 from smeg.edges.system.address_guard import MESHES
 from smeg.edges.system.filter_table import table_name
@@ -22,6 +24,8 @@ from smeg.rules.entities import Network
 from smeg.rules.services import ICMP, Service
 
 _FAMILIES = {4: "ip", 6: "ip6"}
+_BRANCHES = 6
+"""rules in one chain of a search tree, at most."""
 Sets = Mapping[str, frozenset[str]]
 """The elements of each set, by its name."""
 
@@ -85,13 +89,13 @@ def closed_filter(interface: str) -> RulesFilter:
 
 def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) -> RulesFilter:
     """Enforces the rules for these targets, of which the last is the internet."""
-    sources = _SourceChains()
+    shared = _Chains()
     chains, towards = [], []
     own = ""
     for number, target in enumerate(targets):
         name = f"to{number}"
         own = name if target.is_self else own
-        chains.append(_chain(name, [*_allowed(target, sources), "goto refused"]))
+        chains.append(_chain(name, [*shared.allowing(target), "goto refused"]))
         towards += [f"ct original {_FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
     internet = f"to{len(chains) - 1}"
     errors = "ct state vmap { invalid : drop, related : accept }"
@@ -129,7 +133,7 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
                 "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
                 _chain("refused", refused),
                 _chain("probes", probes),
-                *sources.chains,
+                *shared.chains,
                 *chains,
                 _chain("towards", [errors, *towards]),
                 _base("arriving", "input", arriving),
@@ -137,19 +141,43 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
                 _base("passing", "forward", passing),
             ]
         ),
-        sources.sets,
+        shared.sets,
     )
 
 
-class _SourceChains:
-    """One chain for each distinct group of sources, which accepts their packets."""
+class _Chains:
+    """The chains for ports and for groups of sources."""
 
     def __init__(self) -> None:
         self.chains: list[str] = []
         self.sets: dict[str, frozenset[str]] = {}
         self._names: dict[Sources, str] = {}
 
-    def jump(self, sources: Sources) -> str:
+    def allowing(self, target: Target) -> Iterator[str]:
+        """The rules that accept packets to a target."""
+        if target.everything:
+            yield self._jump(target.everything)
+        if ICMP in target.services:
+            yield f"meta l4proto {{ icmp, ipv6-icmp }} {self._jump(target.services[ICMP])}"
+        for protocol in ("tcp", "udp"):
+            services = [(each, sources) for each, sources in target.services.items() if each.protocol == protocol]
+            if services:
+                yield self._search(services)
+
+    def _search(self, services: Sequence[tuple[Service, Sources]]) -> str:
+        """The rule at the root of a search tree for sorted services of one protocol. They may overlap."""
+        lowest, sources = services[0]
+        span = replace(lowest, last=max(service.last for service, _ in services))
+        match = f"meta l4proto {span.protocol} ct original proto-dst {span.ports}"
+        if len(services) == 1:
+            return f"{match} {self._jump(sources)}"
+        step = ceil(len(services) / _BRANCHES)
+        rules = [self._search(services[start : start + step]) for start in range(0, len(services), step)]
+        name = f"ports{len(self.chains)}"
+        self.chains.append(_chain(name, rules))
+        return f"{match} jump {name}"
+
+    def _jump(self, sources: Sources) -> str:
         """The verdict that jumps to the chain for these sources."""
         if sources not in self._names:
             name = self._names[sources] = f"from{len(self._names)}"
@@ -170,32 +198,6 @@ class _SourceChains:
 def _address(host: Network) -> str:
     """The same as `str(host.network_address)`, but much faster."""
     return socket.inet_ntop(socket.AF_INET if host.version == 4 else socket.AF_INET6, host.network_address.packed)
-
-
-def _allowed(target: Target, sources: _SourceChains) -> Iterator[str]:
-    """The rules that accept packets to a target."""
-    if target.everything:
-        yield sources.jump(target.everything)
-    if ICMP in target.services:
-        yield f"meta l4proto {{ icmp, ipv6-icmp }} {sources.jump(target.services[ICMP])}"
-    for protocol in ("tcp", "udp"):
-        for layer in _layers([service for service in target.services if service.protocol == protocol]):
-            verdicts = ", ".join(f"{each.ports} : {sources.jump(target.services[each])}" for each in layer)
-            yield f"meta l4proto {protocol} ct original proto-dst vmap {{ {verdicts} }}"
-
-
-def _layers(services: Collection[Service]) -> list[list[Service]]:
-    """Divide sorted services into lists without overlaps, which nftables refuses in a map. Single ports get a list of
-    their own, because the kernel finds them faster than ranges."""
-    single = [service for service in services if service.first == service.last]
-    layers: list[list[Service]] = []
-    for service in (each for each in services if each.first < each.last):
-        layer = next((layer for layer in layers if layer[-1].last < service.first), None)
-        if layer is None:
-            layers.append([service])
-        else:
-            layer.append(service)
-    return [single, *layers] if single else layers
 
 
 def _base(name: str, hook: str, rules: Iterable[str]) -> str:
