@@ -105,7 +105,7 @@ class Cast:
     exit: MakeEdge | None = None
     """Keeps internet traffic inside the tunnel to an exit. None if there are no interfaces."""
     rules: MakeEdge | None = None
-    """Enforces the rules of the meshes. None if there are no interfaces."""
+    """Enforces the rules of the meshes."""
     routed: Callable[[], Collection[IPv4Network]] = tuple
     """Returns the IPv4 networks to which this host has routes."""
     reload: Callable[[], Reloaded] | None = None

@@ -53,6 +53,7 @@ from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.exit_guard import ExitGuard
 from smeg.edges.wireguard.offer import HostOffer
+from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
@@ -130,7 +131,9 @@ def production(config: Config, runtime: ThreadedRuntime) -> Cast:
         dns=(lambda _: _dns(config, runtime)) if config.dns_address else None,
         routed=routed_ipv4 if config.backend != "dry-run" else tuple,
         exit=(lambda _: _exit(config, runtime)) if config.backend != "dry-run" else None,
-        rules=(lambda keys: RulesActor(runtime, node_key(keys.identity))) if config.backend != "dry-run" else None,
+        rules=lambda keys: RulesActor(
+            runtime, node_key(keys.identity), DryRunRulesTable if config.backend == "dry-run" else RulesTable
+        ),
     )
 
 

@@ -220,6 +220,7 @@ class MeshRules(BaseModel):
     trial_until: int | None = Field(description="When the former rules come back, in seconds since 1970.")
     members: list[EnforcingMember]
     phones: int
+    unproven: list[str] = Field(description="A sentence for each kind of allowed source whose packets can be forged.")
     gone: list[str] = Field(description="Names in the rules whose nodes have left the mesh.")
     lost_by: list[str] = Field(description="Admins who signed this version at the same time. Their rules do not count.")
 

@@ -81,5 +81,5 @@ def _show_rights(result: Mapping[str, Any]) -> None:
     prefixes = "any prefix" if "::/0" in named else ", ".join(named) or "no prefixes"
     can = "can" if result.get("exit") is True else "cannot"
     if result.get("tags") is not None:
-        report("done", f"{result.get('name')} has {', '.join(result['tags']) or 'no'} as its tags")
+        report("done", f"the tags of {result.get('name')}: {', '.join(result['tags']) or 'none'}")
     report("done", f"{result.get('name')} is a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")

@@ -350,9 +350,9 @@ class Mesh:
         self._presence.begin(self._publishing.writer, None, now)
         admission = tuple(joining.chain.ancestry([joining.standing.credential]))
         self._saving.stored = replace(self._saving.stored, admission=admission, contacts=joining.contacts())
-        return self._save_entry(now, settled_at=now + ALONE)
+        return self._save_entry(now, settled_at=now + ALONE, rules=tuple(joining.rules))
 
-    def _save_entry(self, now: float, settled_at: float) -> list[Message]:
+    def _save_entry(self, now: float, settled_at: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
         """Save the mesh's files and this node's record."""
         self._progress.enter(State.SAVING)
         self._progress.settled_at = settled_at
@@ -363,7 +363,7 @@ class Mesh:
             Purpose.ENTRY,
             stored,
             now,
-            publish=(*stored.admission, self._publishing.record.raw),
+            publish=(*stored.admission, *rules, self._publishing.record.raw),
             on_saved=self._entry_saved,
             on_failed=lambda problem, _: self._end(problem),
         )

@@ -20,7 +20,7 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
 from smeg.documents.records import Record, Standing
-from smeg.documents.removes import Eviction, Leave, Remove
+from smeg.documents.removes import Eviction, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
 from smeg.documents.tokens import Contact, Token, read_token
 from smeg.documents.verifier import Verifier
@@ -76,6 +76,8 @@ class Joining:
         self.stage = Stage.ASKING
         self.problem: Problem | None = None
         self.standing: Standing | None = None
+        self.rules: dict[bytes, None] = {}
+        """The documents with the rules of the mesh, each after the certificate of its admin."""
         self.counter = 0
         """The highest counter from an earlier membership."""
         self.chain = Chain(token.mesh, verifier)
@@ -215,7 +217,10 @@ class Joining:
     def _admitted(self, items: list[bytes]) -> None:
         for raw in items:
             statement = self._verifier.read(raw)
-            if isinstance(statement, Remove) and statement.serial <= self._highest_serial:
+            if isinstance(statement, SettingPart):
+                admin = self._received_certificates.get(statement.by)
+                self.rules.update(dict.fromkeys((admin.document.raw, raw) if admin is not None else (raw,)))
+            elif isinstance(statement, Remove) and statement.serial <= self._highest_serial:
                 self._ended_serial = statement.serial
             match statement:
                 case Record() | Leave() | Annex():

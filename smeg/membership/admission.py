@@ -19,12 +19,13 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import Secret, possession
 from smeg.documents.records import Record, Standing
-from smeg.documents.removes import Remove
+from smeg.documents.removes import Remove, SettingPart
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster
+from smeg.model.enforced_rules import SETTING
 from smeg.wire import Word, chunks, pack
 
 BEHIND = 600
@@ -73,9 +74,14 @@ class Admission:
 
     def welcome(self, standing: Standing) -> Iterator[bytes]:
         """The payloads for a node that was admitted. They include its documents from an earlier membership, because its
-        counter has to continue above theirs."""
+        counter has to continue above theirs. They also include the rules, so that it lets nobody in without them."""
+        parts = (each for each in self._replica.evicts.values() if isinstance(each, SettingPart))
+        rules = dict.fromkeys(
+            raw for each in parts if each.setting == SETTING for raw in self._chain.with_issuers(each)
+        )
         earlier = (*self._replica.statements(standing.node), *self._replica.said(standing.node)[-1:])
-        return chunks(Word.ADMITTED, [*(each.raw for each in earlier), *self._chain.ancestry([standing.credential])])
+        certificates = self._chain.ancestry([standing.credential])
+        return chunks(Word.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> Standing:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises

@@ -78,7 +78,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(browser: Browser, 
             press(page, "Keep")
             page.get_by_text("Version 2 by ada").wait_for()
             assert rules() == text_of(page).input_value() == f"{RIGHT}# version: 2\n"
-            page.get_by_text("2 not yet").wait_for()
+            page.get_by_text("2 enforce this").wait_for()
 
             # Somebody changes the rules while somebody else writes other ones.
             mine = f"{rules()}  - {{from: cy, to: ada, ports: ssh}}\n"

@@ -74,10 +74,11 @@ def team() -> Iterator[Team]:
     with make_world() as world:
         backend = world.wireguard()
         nodes = [Node(world.host(name), backend) for name in ("ada", "cy", "web")]
+        nodes.append(Node(world.host("dry"), "dry-run"))
         all_at_once(node.start for node in nodes)
         form_mesh(nodes, MESH)
         nodes[2].host.start([sys.executable, "-c", SERVER])
-        yield Team(*nodes, nodes[2].address(MESH))
+        yield Team(*nodes[:3], nodes[2].address(MESH))
 
 
 def test_rules_decide_who_reaches_what(team: Team) -> None:
@@ -90,6 +91,9 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     assert outcome(team.cy, team.address, 80) == "connected"
     assert outcome(team.cy, team.address, 7000) == "refused"
     assert outcome(team.ada, team.address, 7000) == "connected"
+    self_test = f"from smeg.edges.system.echo import echoes; assert echoes({team.ada.address(MESH)!r}, 5)"
+    team.cy.host.run([sys.executable, "-c", self_test])
+    assert not team.cy.pings(team.ada.address(MESH))
     assert "line 5" in team.ada.cli("why", "ada", "web", "--port", "7000").stdout
     assert "no rule" in team.ada.cli("why", "cy", "web", "--port", "ssh").stdout
     wait_for("the open connection ends", lambda: not open_connection.running, 10)

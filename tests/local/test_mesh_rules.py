@@ -7,6 +7,7 @@ from itertools import product
 import pytest
 
 from scenarios.simulated.simulation import Host, World
+from smeg import messages as m
 from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 from smeg.rules.reading import Rules
@@ -112,6 +113,20 @@ def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
     assert world.run(60.0, lambda: bool(admin.dashboard.rules("demo", admin.runtime.wall()).show()["lost_by"]))
     found = admin.dashboard.rules("demo", admin.runtime.wall()).show()
     assert {found["by"], *found["lost_by"]} == {"host1", "host2"}
+
+
+def test_a_newcomer_has_the_rules_before_it_knows_any_member() -> None:
+    world = made(44, 3)
+    admin, second, newcomer = world.hosts
+    admin.ask("admin-add", mesh="demo", node="host2")
+    newcomer.ask("leave-mesh", mesh="demo")
+    world.run(5.0)
+    apply(second, "allow: []")
+    assert agree(world, "allow: []", admin)
+    newcomer.console.tell(m.Request(0, "join-mesh", {"token": admin.ask("invite", mesh="demo")["token"]}))
+    assert world.run(10.0, lambda: bool(newcomer.dashboard.list_meshes()["meshes"]) and bool(newcomer.members("demo")))
+    assert list(newcomer.members("demo")) == ["host3"]
+    assert text_on(newcomer) == "allow: []"
 
 
 def test_tags_are_given_and_taken_away_at_once() -> None:

@@ -68,7 +68,7 @@ const STATES = [
   ["cannot", "pruned", "cannot"],
 ];
 
-export function enforcing({ text, version, members, phones, gone, lost_by: lost = [] }) {
+export function enforcing({ text, version, members, unproven = [], gone, lost_by: lost = [] }) {
   if (text === null) return [];
   const found = STATES.map(([state, colour, words]) => [members.filter((row) => row.state === state), colour, words]);
   const parts = found.filter(([rows]) => rows.length);
@@ -79,7 +79,7 @@ export function enforcing({ text, version, members, phones, gone, lost_by: lost 
   });
   const notes = [
     lost.length ? `${lost.join(", ")} signed version ${version} at the same time. Those rules do not count.` : "",
-    phones ? "For packets of phones, the members that serve them are trusted." : "",
+    ...unproven.map((sentence) => `${sentence[0].toUpperCase()}${sentence.slice(1)}.`),
     gone.length ? `The rules name members that have left: ${gone.join(", ")}.` : "",
   ];
   return [

@@ -11,6 +11,8 @@ import socket
 import time
 from contextlib import suppress
 
+SELF_TEST = b"smeg"
+"""The first bytes of the data. The rules of a mesh let such echoes pass."""
 _REQUEST, _REPLY = 128, 129
 _HEAD = 8
 """bytes of the header. The data after it comes back in the reply."""
@@ -24,7 +26,7 @@ class Echo:
     def __init__(self, address: str, source: str = "::") -> None:
         """`source` is the address of this host from which the request is sent."""
         self._to = (address, 0)
-        self._question = os.urandom(16)
+        self._question = SELF_TEST + os.urandom(12)
         self.socket: socket.socket | None = None
         with suppress(OSError):
             self.socket = _open()

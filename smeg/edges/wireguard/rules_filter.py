@@ -17,6 +17,7 @@ from dataclasses import dataclass, field, replace
 from math import ceil
 
 from smeg.edges.system.address_guard import MESHES
+from smeg.edges.system.echo import SELF_TEST
 from smeg.edges.system.filter_table import table_name
 from smeg.edges.system.pings import IDENTIFIER
 from smeg.rules.enforcement import Sources, Target
@@ -101,6 +102,7 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
     errors = "ct state vmap { invalid : drop, related : accept }"
     probes = [
         f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
+        f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
         'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
     ]
     refused = [
