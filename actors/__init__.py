@@ -1,4 +1,4 @@
-"""The actors, one in each file, and the two runtimes that run them.
+"""The actors, and the two runtimes that run them.
 
 An actor owns one core (`smeg/core.py`) or one piece of the outside world, and translates between it and messages. It
 never calls another actor and never waits for one.
@@ -10,7 +10,7 @@ never calls another actor and never waits for one.
     virtual.py               the runtime of the simulator: one thread, and virtual time
     cast.py                  what differs between the daemon and the simulator
     node.py                  the root actor: starts, supervises and stops the others
-    mesh_supervision.py, makers.py, reloading.py, endings.py
+    mesh_group.py, supervision.py, mesh_supervision.py, meshes.py, reloading.py
                              the parts of the root actor
     device.py                one WireGuard interface; `interface` opens and changes it, `device_target` works out what
                              it should look like, `device_throttle` decides when to plan

@@ -140,7 +140,9 @@ class Actor:
 class CoreActor(Actor):
     """An actor that owns a core, and only passes messages to it and from it."""
 
-    def __init__(self, runtime: Runtime, mesh: str, core: Core) -> None:
+    def __init__(self, runtime: Runtime, mesh: str, core: Core, role: Role | None = None) -> None:
+        """`role` is needed unless a subclass has one."""
+        self.role = role or self.role
         super().__init__(runtime, mesh)
         self.core = core
 

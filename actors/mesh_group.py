@@ -1,7 +1,5 @@
-"""Makes the actors of one mesh from what is known of the mesh.
-
-Nothing else is made or decided here. `Node` starts and stops the actors.
-"""
+"""Makes the actors of a daemon and of its meshes, and the messages with their settings. `Node` starts and stops
+them."""
 
 from __future__ import annotations
 
@@ -9,19 +7,17 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from actors.address import Role
-from actors.base import Actor
+from actors.base import Actor, CoreActor
 from actors.cast import Cast
 from actors.device import DeviceActor, DeviceSettings
-from actors.heartbeat import HeartbeatActor
-from actors.membership import MembershipActor
-from actors.mesh import MeshActor
 from actors.meshes import MAX_MESHES, MeshEntry
 from actors.paths import PathsActor
 from actors.runtime import Runtime
+from actors.store import StoreActor
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import node_key
+from smeg.documents.keys import NodeKey, node_key
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
@@ -31,43 +27,68 @@ from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
+from smeg.routing.core import RoutingTable
 
 PORTS_TRIED = 16
 DEFAULT_GOSSIP_PORT = 51800
 """The default of the configuration."""
 
 
-class MeshGroup:
-    """Makes the actors of meshes for one daemon, from its keys and from the port and addresses of its Gossip actor."""
+class ActorFactory:
+    """`Node` fills in the attributes as it learns them."""
 
-    def __init__(
-        self, runtime: Runtime, cast: Cast, keys: Keys, underlay: m.GossipReady, seen: tuple[str, ...] = ()
-    ) -> None:
-        """`seen`: the addresses at which other members see this host."""
+    def __init__(self, runtime: Runtime, cast: Cast) -> None:
         self._runtime = runtime
-        self._cast = cast
-        self._keys = keys
-        self._own = node_key(keys.identity)
-        self._underlay = underlay
-        self._seen = seen
+        self.cast = cast
+        self.keys: Keys | None = None
+        """None until the store has read the keys."""
+        self.gossip: m.GossipReady | None = None
+        """The port and addresses of the Gossip actor. None until that actor has started."""
+        self.seen: tuple[str, ...] = ()
+        """The addresses at which other members see this host."""
 
-    def make(self, role: Role, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
-        """Makes the actor of a mesh that has this role. `others`: meshes whose ports are taken."""
+    @property
+    def _keys(self) -> Keys:
+        assert self.keys is not None, "all other actors start after the store"
+        return self.keys
+
+    @property
+    def _own(self) -> NodeKey:
+        return node_key(self._keys.identity)
+
+    @property
+    def _gossip(self) -> m.GossipReady:
+        # Before Gossip has started, no mesh is started, but interfaces of an earlier daemon are still removed.
+        return self.gossip or m.GossipReady(0, ())
+
+    def make_daemon_actor(self, role: Role) -> Actor:
+        runtime, cast = self._runtime, self.cast
+        if role is Role.STORE:
+            return StoreActor(runtime, cast.open_disk)
+        if role is Role.ROUTING:
+            return cast.routing(
+                runtime, "", RoutingTable(self._own, cast.settings.routes, runtime.wall, cast.verifier())
+            )
+        return {Role.GOSSIP: cast.gossip, Role.CONTROL: cast.control, **cast.optional()}[role](self._keys)
+
+    def make_mesh_actor(self, role: Role, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
+        """`others`: the meshes whose ports are taken."""
+        mesh = entry.stored.id
         match role:
             case Role.DEVICE:
                 return self._device(entry, others)
             case Role.PATHS:
-                return self._paths(entry.stored.id)
+                return self._paths(mesh)
             case Role.MEMBERSHIP:
-                return self._membership(entry.stored)
+                return CoreActor(self._runtime, mesh, self._membership(entry.stored), role)
             case Role.HEARTBEAT:
-                return self._heartbeat(entry.stored.id)
+                return CoreActor(self._runtime, mesh, self._heartbeat(mesh), role)
             case Role.MESH:
-                return self._mesh(entry)
+                return CoreActor(self._runtime, mesh, self._mesh(entry), role)
         raise AssertionError(f"{role} is no actor of a mesh")
 
     def _device(self, entry: MeshEntry, others: Iterable[MeshEntry]) -> DeviceActor:
-        stored, settings, cast = entry.stored, self._cast.settings, self._cast
+        stored, settings, cast = entry.stored, self.cast.settings, self.cast
         configured = self._device_configured(stored)
         spec = InterfaceSpec(
             stored.interface,
@@ -88,11 +109,11 @@ class MeshGroup:
         return self.self_configured(stored.id), self._device_configured(stored)
 
     def self_configured(self, mesh: str) -> m.SelfConfigured:
-        about = self._about()
-        return m.SelfConfigured(mesh, about.name, about.gossip, about.keepalive, about.provisional, about.role)
+        own = self._mesh_settings()
+        return m.SelfConfigured(mesh, own.name, own.gossip, own.keepalive, own.provisional, own.role)
 
     def _device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
-        settings = self._cast.settings
+        settings = self.cast.settings
         variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": settings.name}
         return m.DeviceConfigured(
             stored.id,
@@ -106,52 +127,49 @@ class MeshGroup:
             settings.packet_filter == "manage",
         )
 
-    def _membership(self, stored: StoredMesh) -> MembershipActor:
-        runtime, keys, interval = self._runtime, self._keys, self._cast.settings.repair_interval
-        ledger, random = self._cast.ledger(stored.id), runtime.random(f"membership@{stored.id}")
-        core = Membership(
+    def _membership(self, stored: StoredMesh) -> Membership:
+        runtime, keys, interval = self._runtime, self._keys, self.cast.settings.repair_interval
+        ledger, random = self.cast.ledger(stored.id), runtime.random(f"membership@{stored.id}")
+        return Membership(
             stored.id, self._own, keys.identity, keys.curve, ledger, random, runtime.wall, interval, stored.documents
         )
-        return MembershipActor(runtime, stored.id, core)
 
-    def _heartbeat(self, mesh: str) -> HeartbeatActor:
-        settings = self._cast.settings
+    def _heartbeat(self, mesh: str) -> Heartbeat:
+        settings = self.cast.settings
         detection = Detection(
             settings.heartbeat_interval, settings.suspect_after, settings.restart_grace, settings.fast_detection
         )
-        core = Heartbeat(mesh, self._own, detection, self._runtime.random(f"heartbeat@{mesh}"))
-        return HeartbeatActor(self._runtime, mesh, core)
+        return Heartbeat(mesh, self._own, detection, self._runtime.random(f"heartbeat@{mesh}"))
 
     def _paths(self, mesh: str) -> PathsActor:
-        runtime, identity, cast = self._runtime, self._keys.identity, self._cast
+        runtime, identity, cast = self._runtime, self._keys.identity, self.cast
         random, preshared = runtime.random(f"paths@{mesh}"), cast.settings.preshared_keys
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, cast.ml_kem)
         return PathsActor(runtime, mesh, core)
 
-    def _mesh(self, entry: MeshEntry) -> MeshActor:
+    def _mesh(self, entry: MeshEntry) -> Mesh:
         runtime, stored = self._runtime, entry.stored
-        verifier, random = self._cast.verifier(), runtime.random(f"mesh@{stored.id}")
-        core = Mesh(
+        verifier, random = self.cast.verifier(), runtime.random(f"mesh@{stored.id}")
+        return Mesh(
             stored,
             entry.origin,
             self._keys,
-            self._about(),
+            self._mesh_settings(),
             verifier,
             random,
             runtime.entropy,
             runtime.wall,
             entry.token,
         )
-        return MeshActor(runtime, stored.id, core)
 
-    def _about(self) -> MeshSettings:
-        settings = self._cast.settings
+    def _mesh_settings(self) -> MeshSettings:
+        settings = self.cast.settings
         asks = settings.ip_discovery == "peers" and not settings.public_endpoints
-        found = tuple(PublicEndpoint(each) for each in (*(self._seen if asks else ()), *self._underlay.addresses))
+        found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks else ()), *self._gossip.addresses))
         public = settings.public_endpoints or found
-        gossip = tuple(Endpoint(each.host, each.port or self._underlay.port) for each in public)
+        gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         # Either no other member has said where it sees this host, or the router may still open ports.
-        provisional = (asks and not self._seen) or self._cast.port_mapping is not None
+        provisional = (asks and not self.seen) or self.cast.port_mapping is not None
         role = Wish(settings.role)
         if role is Wish.AUTO and settings.routes.leads_on:
             # A client forwards nothing, but this node is configured to forward packets.
@@ -160,14 +178,14 @@ class MeshGroup:
 
     def _gossip_ports(self) -> tuple[int, ...]:
         """The gossip port of this node, and the default port, which members have that did not choose one."""
-        return tuple(sorted({self._underlay.port, DEFAULT_GOSSIP_PORT} - {0}))
+        return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
 
     def _ports(self, stored: StoredMesh, others: Iterable[MeshEntry]) -> tuple[int, ...]:
         """The ports to try until one is free. A known mesh has a port of its own, and takes another only while that is
         in use."""
         former = _former_port(stored)
         own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
-        base = self._cast.settings.wireguard_port
+        base = self.cast.settings.wireguard_port
         taken = {former, *own}
         for other in others:
             if other.stored.id != stored.id:

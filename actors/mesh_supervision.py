@@ -11,18 +11,17 @@ from dataclasses import replace
 from math import inf
 
 from actors.address import Address, Role
-from actors.endings import GROUP_LIMIT, Endings
-from actors.makers import Makers
+from actors.mesh_group import ActorFactory
 from actors.meshes import MeshEntry, Meshes
-from actors.supervision import DAY, Place, Supervision
-from actors.wiring import OF_A_MESH, Directory
+from actors.supervision import DAY, Supervisor
+from actors.wiring import OF_A_MESH, Directory, Slot
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import Problem
 from smeg.local.settings import Origin
 from smeg.model.stored import Ended, StoredMesh
 
-LOAD_AGAIN = 5.0
+LOAD_RETRY = 5.0
 """Seconds until a mesh that could not be read is read again."""
 WEEK = 7 * DAY
 """seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
@@ -35,16 +34,14 @@ class MeshSupervision:
 
     def __init__(
         self,
-        makers: Makers,
-        supervision: Supervision,
-        endings: Endings,
+        factory: ActorFactory,
+        supervisor: Supervisor,
         meshes: Meshes,
         publish: Callable[[], Iterable[Message]],
         wall: Callable[[], int],
     ) -> None:
-        self._makers = makers
-        self._supervision = supervision
-        self._endings = endings
+        self._factory = factory
+        self._supervisor = supervisor
         self._meshes = meshes
         self._publish = publish
         self._wall = wall
@@ -54,14 +51,14 @@ class MeshSupervision:
     def start(self, entry: MeshEntry) -> None:
         """Start the actors of a mesh. The caller has to publish the new directory."""
         entry.has_cleaner = False
-        making = self._makers.of_mesh()
         for role in OF_A_MESH:
-            self._supervision.start((role, entry.stored.id), making.make(role, entry, self._meshes.values()))
+            self._supervisor.start(
+                (role, entry.stored.id), self._factory.make_mesh_actor(role, entry, self._meshes.values())
+            )
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
         # Tell Control before the new actors begin, because they may soon send it messages about this mesh.
-        for control in self._supervision.addresses([(Role.CONTROL, "")]):
-            control.tell(entry.announcement())
+        self._supervisor.tell([(Role.CONTROL, "")], entry.announcement())
 
     def started(self, started: m.MeshStarted) -> Iterable[Message]:
         """The actors of the mesh report that it works."""
@@ -70,48 +67,49 @@ class MeshSupervision:
             return []
         entry.started = True
         if entry.origin is not Origin.RESUMED:
-            self._supervision.enter()
+            self._supervisor.clear_ended_meshes()
         entry.origin, entry.token = Origin.RESUMED, None
         about = {"name": started.name, "id": started.mesh}
         answers = entry.answer({"mesh": about, "address": started.address, "interface": started.interface})
-        return [self._supervision.report(), *answers]
+        return [self._supervisor.report(), *answers]
 
     # Failure.
 
-    def failed(self, place: Place, problem: Problem, wait: float, now: float) -> Iterable[Message]:
+    def failed(self, slot: Slot, problem: Problem, wait: float, now: float) -> Iterable[Message]:
         """An actor of the mesh has failed. Start all actors of the mesh again after `wait` seconds."""
-        mesh = place[1]
+        mesh = slot[1]
         entry = self._meshes.get(mesh)
         if entry is None or entry.stopping or entry.restarting:
-            return [self._supervision.report()]
+            return [self._supervisor.report()]
         if not entry.started and entry.origin is not Origin.RESUMED:
             return self.stop(mesh, problem, now)
-        rest = [other for other in self._places(mesh) if other != place]
+        rest = [other for other in self._slots(mesh) if other != slot]
         return self._replace(entry, rest, wait, now)
 
-    def begin_anew(self, mesh: str, now: float) -> Iterable[Message]:
+    def restart(self, mesh: str, now: float) -> Iterable[Message]:
         """Start all actors of the mesh again, with what is on disk now."""
         entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping or entry.restarting or self._endings.final:
+        if entry is None or entry.stopping or entry.restarting or self._supervisor.is_shutting_down:
             return []
-        for address in self._supervision.addresses([(Role.HEARTBEAT, mesh)]):
-            address.tell(m.Restarting())
-        return self._replace(entry, self._places(mesh), 0.0, now)
+        self._supervisor.tell([(Role.HEARTBEAT, mesh)], m.Restarting())
+        return self._replace(entry, self._slots(mesh), 0.0, now)
 
-    def _replace(self, entry: MeshEntry, places: list[Place], wait: float, now: float) -> Iterable[Message]:
-        """End the actors in these places, and start the whole mesh again from disk after `wait` seconds."""
+    def _replace(self, entry: MeshEntry, slots: list[Slot], wait: float, now: float) -> Iterable[Message]:
+        """End the actors in these slots, and start the whole mesh again from disk after `wait` seconds."""
         entry.restarting = True
         mesh = entry.stored.id
         lost = [*entry.answer(None, entry.interrupted), *entry.interrupt()]
-        again = self._endings.stop(places, GROUP_LIMIT, now, lambda at: self._load_after(wait, mesh, at))
-        return [entry.announcement(), *lost, *again, *self._publish()]
+        stopped = self._supervisor.stop(slots, now, lambda at: self._load_at(at + wait, mesh))
+        return [entry.announcement(), *lost, *stopped, *self._publish()]
 
     def device_failed(self, mesh: str, actor_id: int) -> None:
         """A device actor has failed. If something waits for its end, it now also waits for a new actor that removes the
         interface."""
-        over = self._endings.final or self._meshes[mesh].stopping
-        if over and self._endings.waits_for(actor_id) and (cleaner := self.clean_device(mesh)) is not None:
-            self._endings.wait_also(actor_id, cleaner)
+        is_ending = self._supervisor.is_shutting_down or self._meshes[mesh].stopping
+        groups = self._supervisor.awaiting(actor_id)
+        if is_ending and groups and (cleaner := self.start_cleaner(mesh)) is not None:
+            for group in groups:
+                group.add(cleaner.actor_id)
             cleaner.tell(m.Release())
             cleaner.tell(m.Stop())
 
@@ -120,15 +118,15 @@ class MeshSupervision:
         entry = self._meshes.get(mesh)
         if entry is not None and isinstance(entry.store_request, m.LoadMesh):
             entry.store_request = None
-            self._endings.after(LOAD_AGAIN, now, lambda _: self._load(mesh))
+            self._load_at(now + LOAD_RETRY, mesh)
 
-    def _load_after(self, wait: float, mesh: str, now: float) -> Iterable[Message]:
-        self._endings.after(wait, now, lambda _: self._load(mesh))
+    def _load_at(self, time: float, mesh: str) -> Iterable[Message]:
+        self._supervisor.call_at(time, lambda _: self._load(mesh))
         return []
 
     def _load(self, mesh: str) -> Iterable[Message]:
         """Read a mesh from disk, to start its actors again."""
-        entry = self._waiting(mesh)
+        entry = self._awaiting_restart(mesh)
         if entry is None:
             return []
         entry.store_request = m.LoadMesh(mesh)
@@ -136,17 +134,17 @@ class MeshSupervision:
 
     def loaded(self, stored: StoredMesh) -> Iterable[Message]:
         """The store has read the mesh: start its actors."""
-        entry = self._waiting(stored.id)
+        entry = self._awaiting_restart(stored.id)
         if entry is None:
             return []
         entry.stored, entry.origin, entry.restarting, entry.store_request = stored, Origin.RESUMED, False, None
         self.start(entry)
         return self._publish()
 
-    def _waiting(self, mesh: str) -> MeshEntry | None:
+    def _awaiting_restart(self, mesh: str) -> MeshEntry | None:
         """The mesh, if its actors still have to be started again."""
         entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping or not entry.restarting or self._endings.final:
+        if entry is None or entry.stopping or not entry.restarting or self._supervisor.is_shutting_down:
             return None
         return entry
 
@@ -157,39 +155,38 @@ class MeshSupervision:
         entry = self._meshes.get(mesh)
         if entry is None or entry.stopping:
             return []
-        before = self._supervision.ending_of(mesh)
+        before = self._supervisor.why_ended(mesh)
         if problem is not None and before is not None and entry.tickets:
             # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
             problem = replace(problem, message=f"{before.message}; {problem.message}")
         entry.stopping, entry.problem = True, problem
         if problem is not None and not entry.tickets:
             entry.ended = Ended(mesh, problem, self._wall())
-            self.remember(entry.ended, now)
-        self.clean_device(mesh)
-        for address in self._supervision.addresses([(Role.DEVICE, mesh)]):
-            address.tell(m.Release())
-        return self._endings.stop(self._places(mesh), GROUP_LIMIT, now, lambda _: self._forget(mesh))
+            self.show_ended(entry.ended, now)
+        self.start_cleaner(mesh)
+        self._supervisor.tell([(Role.DEVICE, mesh)], m.Release())
+        return self._supervisor.stop(self._slots(mesh), now, lambda _: self._forget(mesh))
 
-    def remember(self, ended: Ended, now: float) -> None:
+    def show_ended(self, ended: Ended, now: float) -> None:
         """Let `status` show why a mesh has ended on this node."""
         left = ended.at + WEEK - self._wall()
         others = any(not entry.stopping for entry in self._meshes.values())
         if left > 0 or not others:
-            self._supervision.note(ended.problem, now + left if others else inf, ended.mesh)
+            self._supervisor.add_problem(ended.problem, now + left if others else inf, ended.mesh)
 
-    def clean_device(self, mesh: str) -> Address | None:
+    def start_cleaner(self, mesh: str) -> Address | None:
         """A device actor that has failed cannot remove its interface. Start another one for that. Its messages reach
         nobody."""
-        entry, place = self._meshes.get(mesh), (Role.DEVICE, mesh)
-        if entry is None or entry.has_cleaner or self._supervision.addresses([place]):
+        entry, slot = self._meshes.get(mesh), (Role.DEVICE, mesh)
+        if entry is None or entry.has_cleaner or self._supervisor.addresses([slot]):
             return None
         entry.has_cleaner = True
-        address = self._supervision.start(place, self._makers.of_mesh().make(Role.DEVICE, entry, self._meshes.values()))
+        address = self._supervisor.start(slot, self._factory.make_mesh_actor(Role.DEVICE, entry, self._meshes.values()))
         address.tell(Directory(0, {}))
         return address
 
     def _forget(self, mesh: str) -> Iterable[Message]:
-        self._supervision.forget(self._places(mesh))
+        self._supervisor.forget(self._slots(mesh))
         entry = self._meshes[mesh]
         entry.store_request = m.ForgetMesh(mesh, entry.ended)
         # `MeshStopped` is repeated here. The actors may have sent other messages after theirs, or failed before they
@@ -207,12 +204,12 @@ class MeshSupervision:
             # No reply will mention the folder.
             message = f"this node has left {entry.stored.name}, but its root and admin keys are still in {kept}"
             hint = "move them to a safe place, or to the folder of this mesh on another member"
-            self._supervision.note(Problem("authority-kept", message, hint))
-            lost.append(self._supervision.report())
+            self._supervisor.add_problem(Problem("authority-kept", message, hint))
+            lost.append(self._supervisor.report())
         if entry.problem is not None:
             return [*entry.answer(None, entry.problem), *lost]
         return [*entry.answer({"mesh": about, "keys": kept} if kept else {"mesh": about}), *lost]
 
     @staticmethod
-    def _places(mesh: str) -> list[Place]:
+    def _slots(mesh: str) -> list[Slot]:
         return [(role, mesh) for role in OF_A_MESH]

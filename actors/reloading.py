@@ -10,11 +10,10 @@ from functools import partial
 
 from actors.address import Role
 from actors.cast import Reloaded
-from actors.endings import GROUP_LIMIT, Endings
-from actors.makers import Makers
+from actors.mesh_group import ActorFactory
 from actors.meshes import Meshes
 from actors.runtime import Runtime
-from actors.supervision import Supervision
+from actors.supervision import Supervisor
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -25,42 +24,40 @@ SWITCHES = ("exit", "share", "unshare", "ipv4")
 
 
 class Reloading:
-    """`restart_actor` gets a role and the time. It starts this actor again, if the configuration still wants it."""
+    """`restart_actor` starts an actor of the daemon again, if the configuration still wants it."""
 
     def __init__(
         self,
         runtime: Runtime,
-        makers: Makers,
-        supervision: Supervision,
-        endings: Endings,
+        factory: ActorFactory,
+        supervisor: Supervisor,
         meshes: Meshes,
-        restart_actor: Callable[[Role, float], Iterable[Message]],
+        restart_actor: Callable[[Role], Iterable[Message]],
     ) -> None:
         self._runtime = runtime
-        self._makers = makers
-        self._supervision = supervision
-        self._endings = endings
+        self._factory = factory
+        self._supervisor = supervisor
         self._meshes = meshes
         self._restart_actor = restart_actor
 
     def reload(self, ticket: int | None, now: float) -> Iterable[Message]:
         """`ticket`: the ticket of the request, if somebody waits for an answer."""
-        if self._endings.final or self._makers.keys is None:
+        if self._supervisor.is_shutting_down or self._factory.keys is None:
             return []
-        self._supervision.resolve("reload-failed")
+        self._supervisor.clear_problems("reload-failed")
         try:
             reloaded = self._read()
         except LocalError as error:
             self._report_failure(error.problem)
             refusal = [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
-            return [self._supervision.report(), *refusal]
+            return [self._supervisor.report(), *refusal]
         out = list(self._apply(reloaded, now))
         result = {"changed": list(reloaded.at_once), "restart": list(reloaded.restart)}
         return [*out, *([m.Reply(ticket, result)] if ticket is not None else [])]
 
     def switch(self, request: m.Request, now: float) -> Iterable[Message]:
         """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
-        switch = self._makers.cast.switch
+        switch = self._factory.cast.switch
         if switch is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         reloaded = switch(request.command, request.arguments)
@@ -69,13 +66,13 @@ class Reloading:
 
     def _confirm(self, request: m.Request) -> Iterable[Message]:
         """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
-        addresses = self._supervision.addresses([(Role.EXIT, "")])
+        addresses = self._supervisor.addresses([(Role.EXIT, "")])
         for address in addresses:
             address.tell(request)
         return [] if addresses else [m.Reply(request.ticket, {})]
 
     def _replace(self, role: Role, request: m.Request | None, now: float) -> Iterable[Message]:
-        out = self._restart_actor(role, now)
+        out = self._restart_actor(role)
         return [*out, *self._confirm(request)] if request is not None and role is Role.EXIT else out
 
     def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
@@ -87,12 +84,12 @@ class Reloading:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
         the name is misspelt."""
         meshes = {mesh: entry.stored.name for mesh, entry in self._meshes.items()}
-        for name in without_mesh(self._makers.cast.settings.routes.meshes, meshes):
+        for name in without_mesh(self._factory.cast.settings.routes.meshes, meshes):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
 
     def _read(self) -> Reloaded:
-        reload = self._makers.cast.reload
+        reload = self._factory.cast.reload
         if reload is None:
             hint = "create one with `smeg-cli config init`, and restart smeg-node with --config"
             raise LocalError("no-configuration", "smeg-node was started without a configuration file", hint)
@@ -105,20 +102,18 @@ class Reloading:
             return
         self._runtime.log("error", "reload failed", code=problem.code, problem=str(problem))
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
-        self._supervision.note(Problem("reload-failed", problem.message, hint))
+        self._supervisor.add_problem(Problem("reload-failed", problem.message, hint))
 
     def _reconfigure(self, reloaded: Reloaded, request: m.Request | None, now: float) -> Iterable[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
-        self._makers.cast = reloaded.cast
+        self._factory.cast = reloaded.cast
         self.warn_of_unused()
         settings = reloaded.cast.settings
         out: list[Message] = [m.Reconfigured(settings.name, settings.keepalive, settings.routes)]
         out.append(m.ListenAt(*settings.listen))
-        group = self._makers.of_mesh()
         for entry in self._meshes.values():
-            out += group.configured(entry.stored)
+            out += self._factory.configured(entry.stored)
         for role in reloaded.replaced:
-            for address in self._supervision.addresses([(role, "")]):
-                address.tell(m.Release())
-            out += self._endings.stop([(role, "")], GROUP_LIMIT, now, partial(self._replace, role, request))
-        return [*out, self._supervision.report()]
+            self._supervisor.tell([(role, "")], m.Release())
+            out += self._supervisor.stop([(role, "")], now, partial(self._replace, role, request))
+        return [*out, self._supervisor.report()]

@@ -1,147 +1,188 @@
-"""The list that `Node` keeps of its actors: their addresses, how often each has failed, and the problems to show.
+"""The supervisor starts and stops the actors of a daemon, counts their failures, and keeps the problems for `status`.
 
-This is a plain object that belongs to one actor. It starts actors, but decides nothing.
+It is a plain object that belongs to `Node`, which decides what to start and when. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from math import inf
 
 from actors.address import Address, Role
 from actors.base import Actor
 from actors.runtime import Runtime
-from actors.wiring import Directory
+from actors.wiring import Directory, Slot
 from smeg import messages as m
 from smeg.backoff import Backoff
+from smeg.core import Message
 from smeg.errors import Problem
+from smeg.schedule import Schedule
 
-Place = tuple[Role, str]
-"""A role and a mesh id. The mesh id is empty for the daemon's own actors."""
-PASSING = 10.0
-"""seconds for which a failed write is shown. Writes are tried again every 5 s, so by then another one would have
-failed."""
 DAY = 86400.0
-"""seconds for which a past problem is shown that cannot be put right."""
-KEPT_PROBLEMS = 20
+STOP_TIMEOUT = 8.0
+"""seconds that actors may take to stop while the daemon goes on."""
+MAX_PROBLEMS = 20
+
+Callback = Callable[[float], Iterable[Message]]
+"""Gets the time."""
 
 
 @dataclass(slots=True)
 class Entry:
-    address: Address | None
     backoff: Backoff
+    address: Address | None = None
     state: str = "running"
     last_error: str = ""
     """Deleted after a day without another failure."""
     failed_at: float = 0.0
 
 
-class Supervision:
+@dataclass(slots=True, eq=False)
+class Later:
+    """A callback that runs at its deadline, or earlier when the last of these actors has ended."""
+
+    actor_ids: set[int]
+    deadline: float
+    callback: Callback
+
+
+class Supervisor:
     def __init__(self, runtime: Runtime, node: Address) -> None:
         self._runtime = runtime
         self._node = node
-        self._entries: dict[Place, Entry] = {}
-        self._incarnation = 0
+        self._children: dict[Slot, Entry] = {}
+        self._pending: list[Later] = []
+        self._last_id = 0
         self._version = 0
         self._problems: dict[tuple[Problem, str], float] = {}
-        """The problems that `status` shows beside the states of the actors, and until when. Each is stored with the id
-        of the mesh whose end it explains, if any."""
+        """Until when each problem is shown. The key also has the id of the mesh whose end it explains, if any."""
+        self.is_shutting_down = False
 
-    def start(self, place: Place, actor: Actor) -> Address:
-        """Start a new actor in this place. The others learn of it from the next directory."""
-        self._incarnation += 1
-        actor.supervisor, actor.address.actor_id = self._node, self._incarnation
+    # Starting.
+
+    def start(self, slot: Slot, actor: Actor) -> Address:
+        """The other actors learn of the new one from the next directory."""
+        self._last_id += 1
+        actor.supervisor, actor.address.actor_id = self._node, self._last_id
         address = self._runtime.start(actor)
-        entry = self._entries.setdefault(place, Entry(None, Backoff(self._runtime.random(f"backoff {place}"))))
-        entry.address, entry.state = address, "running"
+        child = self._children.setdefault(slot, Entry(Backoff(self._runtime.random(f"backoff {slot}"))))
+        child.address, child.state = address, "running"
         return address
 
     def directory(self) -> Directory:
         """A new version of the directory."""
         self._version += 1
-        places = {place: entry.address for place, entry in self._entries.items() if entry.address is not None}
-        return Directory(self._version, {**places, (Role.NODE, ""): self._node})
+        running = {slot: child.address for slot, child in self._children.items() if child.address is not None}
+        return Directory(self._version, {**running, (Role.NODE, ""): self._node})
 
-    def addresses(self, places: Iterable[Place]) -> list[Address]:
-        """The addresses of the running actors in these places."""
-        found = (self._entries[place].address for place in places if place in self._entries)
-        return [address for address in found if address is not None]
+    def addresses(self, slots: Iterable[Slot] | None = None) -> list[Address]:
+        """The running actors in these slots, or in all."""
+        children = map(self._children.get, self._children if slots is None else slots)
+        return [child.address for child in children if child is not None and child.address is not None]
 
-    def everybody(self) -> list[Address]:
-        return self.addresses(self._entries)
+    def tell(self, slots: Iterable[Slot], message: Message) -> None:
+        for address in self.addresses(slots):
+            address.tell(message)
 
-    def place_of(self, actor_id: int) -> Place | None:
-        """The place of the actor with this actor_id. None if the actor was replaced."""
-        for place, entry in self._entries.items():
-            if entry.address is not None and entry.address.actor_id == actor_id:
-                return place
+    def slot_of(self, actor_id: int) -> Slot | None:
+        """None if the actor has been replaced."""
+        for slot, child in self._children.items():
+            if child.address is not None and child.address.actor_id == actor_id:
+                return slot
         return None
 
-    def ended(self, actor_id: int) -> None:
-        """An actor has stopped, or is no longer waited for."""
-        place = self.place_of(actor_id)
-        if place is not None:
-            self._entries[place].address = None
+    # Stopping.
 
-    def failed(self, place: Place, problem: Problem, now: float) -> float:
-        """An actor has raised an exception. Returns the seconds to wait before it is started again."""
-        entry = self._entries[place]
-        entry.address, entry.state, entry.last_error, entry.failed_at = None, "restarting", problem.message, now
-        return entry.backoff.failed(now)
+    def stop(self, slots: Iterable[Slot], now: float, then: Callback, timeout: float = STOP_TIMEOUT) -> list[Message]:
+        """Tell these actors to stop. `then` is called when all have ended, or after `timeout` seconds."""
+        addresses = self.addresses(slots)
+        if not addresses:
+            return list(then(now))
+        for address in addresses:
+            address.tell(m.Stop())
+        self._pending.append(Later({address.actor_id for address in addresses}, now + timeout, then))
+        return []
 
-    def note(self, problem: Problem, until: float = inf, ended: str = "") -> None:
-        """Add a problem for `status` to show. If there are too many, the one that would expire first is removed."""
-        self._problems.pop((problem, ended), None)
-        self._problems[problem, ended] = until
-        if len(self._problems) > KEPT_PROBLEMS:
-            del self._problems[min(self._problems, key=lambda known: self._problems[known])]
+    def call_at(self, time: float, callback: Callback) -> None:
+        self._pending.append(Later(set(), time, callback))
 
-    def resolve(self, code: str) -> None:
-        """The problems with this code are over."""
-        self._problems = {known: at for known, at in self._problems.items() if known[0].code != code}
+    def awaiting(self, actor_id: int) -> list[set[int]]:
+        """The groups of actors that are being stopped together with this one. The caller may add to them."""
+        return [pending.actor_ids for pending in self._pending if actor_id in pending.actor_ids]
 
-    def ending_of(self, mesh: str) -> Problem | None:
-        """Why a mesh has ended on this node, if that is still known."""
-        return next((problem for problem, ended in self._problems if mesh and ended == mesh), None)
+    def ended(self, actor_id: int, now: float) -> list[Message]:
+        """An actor has stopped or failed. Run the callbacks that have waited only for that."""
+        self._vacate(actor_id)
+        done = [pending for pending in self._pending if pending.actor_ids == {actor_id}]
+        for group in self.awaiting(actor_id):
+            group.remove(actor_id)
+        return self._run(done, now)
 
-    def enter(self) -> None:
-        """This node has entered a new mesh. The ends of earlier ones are no longer shown."""
-        self._problems = {known: at for known, at in self._problems.items() if not known[1]}
+    def failed(self, slot: Slot, problem: Problem, now: float) -> float:
+        """Returns the seconds to wait before the actor is started again."""
+        child = self._children[slot]
+        child.address, child.state, child.last_error, child.failed_at = None, "restarting", problem.message, now
+        return child.backoff.failed(now)
 
-    def next_deadline(self) -> float | None:
-        """When the next problem or failure expires. None if none does."""
-        ends = [*self._problems.values(), *(entry.failed_at + DAY for entry in self._mended())]
-        return min((at for at in ends if at < inf), default=None)
+    def forget(self, slots: Iterable[Slot]) -> None:
+        for slot in slots:
+            self._children.pop(slot, None)
 
-    def expire(self, now: float) -> bool:
-        """Remove the problems and failures that have expired. Returns whether there were any."""
-        over = [problem for problem, until in self._problems.items() if until <= now]
-        mended = [entry for entry in self._mended() if entry.failed_at + DAY <= now]
-        for problem in over:
-            del self._problems[problem]
-        for entry in mended:
-            entry.last_error = ""
-        return bool(over or mended)
+    def begin_shutdown(self) -> None:
+        self.is_shutting_down = True
+        self._pending.clear()
 
-    def _mended(self) -> list[Entry]:
-        """Actors that have failed before, and run again."""
-        return [entry for entry in self._entries.values() if entry.last_error and entry.state == "running"]
+    def _vacate(self, actor_id: int) -> None:
+        if (slot := self.slot_of(actor_id)) is not None:
+            self._children[slot].address = None
 
-    def forget(self, places: Iterable[Place]) -> None:
-        for place in places:
-            self._entries.pop(place, None)
+    def _run(self, due: list[Later], now: float) -> list[Message]:
+        self._pending = [pending for pending in self._pending if pending not in due]
+        out: list[Message] = []
+        for pending in due:
+            # These actors have not stopped in time. Their slots are free now, whatever they do later.
+            for actor_id in pending.actor_ids:
+                self._vacate(actor_id)
+            out += pending.callback(now)
+        return out
+
+    def tick(self, schedule: Schedule) -> list[Message]:
+        """Run the callbacks that are due, and let problems and errors expire."""
+        out = self._run([pending for pending in self._pending if schedule.is_due(pending.deadline)], schedule.now)
+        expired = [key for key, until in self._problems.items() if until < inf and schedule.is_due(until)]
+        for key in expired:
+            del self._problems[key]
+        recovered = [child for child in self._children.values() if child.last_error and child.state == "running"]
+        forgiven = [child for child in recovered if schedule.is_due(child.failed_at + DAY)]
+        for child in forgiven:
+            child.last_error = ""
+        return [*out, self.report()] if expired or forgiven else out
+
+    # What `status` shows.
+
+    def add_problem(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
+        """If there are too many problems, the one that would expire first is removed."""
+        self._problems.pop((problem, ended_mesh), None)
+        self._problems[problem, ended_mesh] = until
+        if len(self._problems) > MAX_PROBLEMS:
+            del self._problems[min(self._problems, key=lambda key: self._problems[key])]
+
+    def clear_problems(self, code: str) -> None:
+        self._problems = {key: until for key, until in self._problems.items() if key[0].code != code}
+
+    def why_ended(self, mesh: str) -> Problem | None:
+        return next((problem for problem, ended_mesh in self._problems if ended_mesh == mesh), None)
+
+    def clear_ended_meshes(self) -> None:
+        self._problems = {key: until for key, until in self._problems.items() if not key[1]}
 
     def report(self) -> m.Supervised:
-        """The actors and problems that `status` shows."""
         self._version += 1
         actors = tuple(
             m.ActorState(
-                f"{place[0].value}@{place[1][:8]}" if place[1] else place[0].value,
-                entry.state,
-                entry.backoff.total,
-                entry.last_error,
+                f"{role}@{mesh[:8]}" if mesh else str(role), child.state, child.backoff.total, child.last_error
             )
-            for place, entry in self._entries.items()
+            for (role, mesh), child in self._children.items()
         )
         return m.Supervised(self._version, actors, tuple(problem for problem, _ in self._problems))

@@ -73,14 +73,14 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
 def test_the_page_of_actors_says_who_hears_what_and_no_message_comes_from_nobody() -> None:
     table = (ROOT / "docs" / "actors.md").read_text().partition("## ")[0]
     rows = [row.split("|")[1:4] for row in table.splitlines() if row.startswith("| ") and ".py`" in row]
-    hears = {re.findall(r"actors/(\w+)", actor)[0]: set(CODE.findall(heard)) for actor, heard, _ in rows}
+    hears = {actor.partition(",")[0].strip().lower(): set(CODE.findall(heard)) for actor, heard, _ in rows}
     says = {message for *_, said in rows for message in CODE.findall(said)}
     assert says == {message.__name__ for message in LISTENERS} | {"Received"}
     for role in set(Role) - {Role.CONTROL}:
         expected = {message.__name__ for message, roles in LISTENERS.items() if role in roles}
         channels = {channel.name for channel, listener in BY_CHANNEL.items() if listener is role}
         expected |= channels | ({"Received"} if channels else set())
-        assert hears[role.value.replace("-", "_")] == expected, role
+        assert hears[role.value.replace("-", "")] == expected, role
 
 
 @pytest.mark.parametrize("folder", ["liveness", "membership"])

@@ -8,14 +8,14 @@ from typing import Any
 import pytest
 
 from actors.address import Role
-from actors.endings import GROUP_LIMIT
 from actors.node import Node
-from actors.supervision import DAY, PASSING, Supervision
+from actors.supervision import DAY, STOP_TIMEOUT, Supervisor
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
+from smeg.schedule import act_until_settled
 from tests.actors.failing import (
     actor_of,
     actors,
@@ -123,7 +123,7 @@ def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_m
     stuck = actor_of(host, Role.MEMBERSHIP, "one")
     stuck.supervisor = None
     fail(actor_of(host, Role.HEARTBEAT, "one"))
-    assert world.run(GROUP_LIMIT + 5.0, lambda: whole(host, "one")), "one that never says it ended is given up"
+    assert world.run(STOP_TIMEOUT + 5.0, lambda: whole(host, "one")), "one that never says it ended is given up"
     fresh = actors(host)
     world.run(20.0)
     assert actors(host) == fresh
@@ -148,20 +148,19 @@ def test_the_others_do_not_see_a_member_restart_its_actors(world: World) -> None
         )
 
 
-def test_what_has_happened_is_shown_for_a_time_and_what_stands_until_it_is_over(world: World) -> None:
+def test_a_problem_is_shown_until_it_expires_or_is_cleared(world: World) -> None:
     host = world.hosts[0]
-    supervision = Supervision(host.runtime, actors(host)["node"].address)
-    written, damaged, stands = (Problem(code, code) for code in ("store-failed", "database-damaged", "reload-failed"))
-    supervision.note(stands)
-    for problem, lasts in ((written, PASSING), (damaged, DAY)):
-        supervision.note(problem, lasts)
-    assert supervision.next_deadline() == PASSING
-    assert supervision.expire(PASSING)
-    assert not supervision.expire(DAY - 1)
-    assert supervision.report().problems == (stands, damaged)
-    assert supervision.expire(DAY)
-    supervision.resolve("reload-failed")
-    assert (supervision.report().problems, supervision.next_deadline()) == ((), None)
+    supervisor = Supervisor(host.runtime, actors(host)["node"].address)
+    written, damaged, lasting = (Problem(code, code) for code in ("store-failed", "database-damaged", "reload-failed"))
+    supervisor.add_problem(lasting)
+    supervisor.add_problem(written, 10.0)
+    supervisor.add_problem(damaged, DAY)
+    assert act_until_settled(supervisor.tick, 0.0) == ([], 10.0)
+    (report,), deadline = act_until_settled(supervisor.tick, 10.0)
+    assert (report.problems, deadline) == ((lasting, damaged), DAY)
+    supervisor.clear_problems("reload-failed")
+    (report,), deadline = act_until_settled(supervisor.tick, DAY)
+    assert (report.problems, deadline) == ((), None)
 
 
 @pytest.mark.parametrize("role", [Role.ROUTING, Role.STORE, Role.GOSSIP, Role.CONTROL])
@@ -285,7 +284,7 @@ def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: Wor
         return stop_mesh(mesh, problem, now)
 
     vars(mesh_supervision)["stop"] = stop_when_busy
-    assert world.run(GROUP_LIMIT + 5.0, lambda: 900 in host.replies)
+    assert world.run(STOP_TIMEOUT + 5.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
     world.run(20.0)
     assert [row["name"] for row in host.dashboard.list_meshes()["meshes"]] == ["two"]
@@ -313,7 +312,7 @@ def test_a_mesh_that_never_ends_its_actors_is_left_within_the_limit(world: World
     freeze(actor_of(host, Role.MEMBERSHIP, "one"))
     began = world.runtime.time
     host.ask("leave-mesh", mesh="one")
-    assert world.runtime.time - began < GROUP_LIMIT + 3.0
+    assert world.runtime.time - began < STOP_TIMEOUT + 3.0
 
 
 def test_the_node_is_the_root_and_has_no_supervisor(world: World) -> None:

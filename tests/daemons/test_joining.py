@@ -47,7 +47,7 @@ def record_devices(host: Host) -> list[DryRunBackend]:
 
     for actor in host.runtime.actors:
         if actor.name == "node":
-            cast = vars(actor)["_makers"].cast
+            cast = vars(actor)["_factory"].cast
             object.__setattr__(cast, "open_backend", open_backend)
     return opened
 
