@@ -8,15 +8,10 @@ repeated exactly.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, Protocol
+from typing import Any, Protocol
 
 Message = Any
 """One of the immutable dataclasses in `messages`."""
-
-
-UNMOVED: Final[list[Message]] = []
-"""`handle` returns this very list if a message has changed nothing. Then there is nothing to settle or to send, and the
-deadline stays the same. If nearly all messages are like that, this halves their cost."""
 
 
 class Core(Protocol):

@@ -50,7 +50,8 @@ MODULES = {
         zone zone_index=index dns_messages
     """,
     "smeg.local": """
-        mesh=core joining introduction=contacts company=neighbours own_record=record own_carrier=relay own_standing=standing
+        mesh=core joining introduction=contacts company=neighbours own_record=record
+        own_carrier=relay own_standing=standing
         own_offers=advertisements own_annexes=annexes own_devices=static_clients remembered saving second_daemon
         discovery authority card_requests mesh_settings=settings guests=evicting
         finding=reachability
