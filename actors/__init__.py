@@ -6,13 +6,13 @@ never calls another actor and never waits for one.
     base.py                  what all actors share
     wiring.py                which actors listen to which message
     address.py, runtime.py   what an actor sees of the others, and of its runtime
-    threads.py, watcher.py   the runtime of the daemon: a thread for each actor, and one for all sockets and timers
+    threads.py, poller.py   the runtime of the daemon: a thread for each actor, and one for all sockets and timers
     virtual.py               the runtime of the simulator: one thread, and virtual time
-    cast.py                  what differs between the daemon and the simulator
+    environment.py                  what differs between the daemon and the simulator
     node.py                  the root actor: starts, supervises and stops the others
-    mesh_group.py, supervision.py, mesh_supervision.py, meshes.py, reloading.py
+    factory.py, supervision.py, mesh_supervision.py, meshes.py, reloading.py
                              the parts of the root actor
-    device.py                one WireGuard interface; `interface` opens and changes it, `device_target` works out what
+    device.py                one WireGuard interface; `interface` opens and changes it, `device_planner` works out what
                              it should look like, `device_throttle` decides when to plan
     daemon.py                `smeg-node`
 

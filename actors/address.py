@@ -8,7 +8,7 @@ from typing import Protocol
 from smeg.core import Message
 
 
-class Role(StrEnum):
+class ActorKind(StrEnum):
     """The kinds of actors. The values are the names that `status` shows."""
 
     NODE = "node"
@@ -62,7 +62,7 @@ class Addressable(Protocol):
 
     name: str
     """Unique in a daemon: `role` or `role@mesh`."""
-    role: Role
+    role: ActorKind
     mesh: str
     address: Address
 

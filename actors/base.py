@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from actors.address import Address, Role
+from actors.address import ActorKind, Address
 from actors.runtime import Runtime
 from actors.wiring import SNAPSHOTS, Directory
 from smeg.core import Core, Message
@@ -20,7 +20,7 @@ _SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 
 
 class Actor:
-    role: Role
+    role: ActorKind
     supervisor: Address | None = None
     """Is told when the actor fails or stops."""
 
@@ -132,15 +132,15 @@ class Actor:
             return
         for message in self._snapshots.values():
             for slot in directory.listeners(message):
-                address = directory.places.get(slot)
-                if address is not None and address is not before.places.get(slot):
+                address = directory.slots.get(slot)
+                if address is not None and address is not before.slots.get(slot):
                     address.tell(message)
 
 
 class CoreActor(Actor):
     """An actor that owns a core, and only passes messages to it and from it."""
 
-    def __init__(self, runtime: Runtime, mesh: str, core: Core, role: Role | None = None) -> None:
+    def __init__(self, runtime: Runtime, mesh: str, core: Core, role: ActorKind | None = None) -> None:
         """`role` is needed unless a subclass has one."""
         self.role = role or self.role
         super().__init__(runtime, mesh)

@@ -11,7 +11,7 @@ from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import Line, Switchboard
+from smeg.membership.switchboard import ConnectionTarget, Switchboard
 from smeg.wire import Word, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
@@ -56,7 +56,9 @@ class Beats:
                 transport.send(curve, known[0][0], HEARTBEAT.value, answer)
         return found
 
-    def send(self, line: Line, message: m.Spread, transport: Transport, resolve: Resolve, now: float) -> bool:
+    def send(
+        self, line: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
+    ) -> bool:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
         if message.payload[:1] != Word.BEAT.value:
             return False

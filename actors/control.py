@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -47,7 +47,7 @@ class _Pending:
 
 
 class ControlActor(Actor):
-    role = Role.CONTROL
+    role = ActorKind.CONTROL
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class ControlActor(Actor):
                 self._expire_forwarded(now)
                 return self._retry_deferred(now)
             case _:
-                for event in self._dashboard.hear(message, self.runtime.wall()):
+                for event in self._dashboard.update(message, self.runtime.wall()):
                     self._log(event)
                 if isinstance(message, m.LivenessChanged):
                     pruned, leader = len(message.pruned), node_id(message.leader)[:SHORT] if message.leader else "none"
@@ -175,7 +175,7 @@ class ControlActor(Actor):
         return None
 
     def _metrics(self, now: float) -> str:
-        addresses = self._directory.places if self._directory is not None else {}
+        addresses = self._directory.slots if self._directory is not None else {}
         queues = {
             f"{role.value}@{mesh[:8]}" if mesh else role.value: Queue(address.waiting, address.dropped)
             for (role, mesh), address in addresses.items()

@@ -20,12 +20,11 @@ from dataclasses import replace
 from hashlib import blake2b
 from ipaddress import IPv6Network, ip_address
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
-from actors.cast import Cast, Reloaded, Settings
 from actors.control import ControlActor
 from actors.dns import DnsActor
-from actors.endings import STAGES
+from actors.environment import ActorEnvironment, Reloaded, Settings
 from actors.exit import ExitActor
 from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
 from actors.hosts import HostsActor
@@ -36,6 +35,7 @@ from actors.port_mapping import PortMappingActor
 from actors.prober import ProberActor
 from actors.rules import RulesActor
 from actors.runtime import Runtime
+from actors.stop_order import STAGES
 from actors.threads import ThreadedRuntime
 from smeg.config.configuration import Config
 from smeg.config.keys import MESHES
@@ -63,12 +63,12 @@ from smeg.moved import departed
 
 __getattr__ = departed(__name__)
 
-KEYS_OF: Mapping[Role, tuple[str, ...]] = {
-    Role.PROBER: ("exitProbe", "advertise", "advertiseDefaults", EXIT, SHARED),
-    Role.DNS: ("dnsAddress", "dnsPort", "dnsResolved", "dnsZone"),
-    Role.METRICS: ("metricsListen",),
-    Role.HOSTS: ("hostsFile", "dnsZone"),
-    Role.EXIT: ("acceptDefaults", "advertiseDefaults", "advertise", MESHES, EXIT, SHARED),
+KEYS_OF: Mapping[ActorKind, tuple[str, ...]] = {
+    ActorKind.PROBER: ("exitProbe", "advertise", "advertiseDefaults", EXIT, SHARED),
+    ActorKind.DNS: ("dnsAddress", "dnsPort", "dnsResolved", "dnsZone"),
+    ActorKind.METRICS: ("metricsListen",),
+    ActorKind.HOSTS: ("hostsFile", "dnsZone"),
+    ActorKind.EXIT: ("acceptDefaults", "advertiseDefaults", "advertise", MESHES, EXIT, SHARED),
 }
 """The configuration keys on which these actors depend. An actor is replaced when one of its keys changes."""
 LEFT_BY_SIGNAL = {signal.SIGINT: Stays.NOTHING, signal.SIGTERM: Stays.TUNNELS, signal.SIGUSR1: Stays.EVERYTHING}
@@ -84,7 +84,7 @@ END_LIMIT = sum(limit for _, limit in STAGES) + 2.0
 """seconds that an orderly end may take in all."""
 
 
-def production(config: Config, runtime: ThreadedRuntime) -> Cast:
+def production(config: Config, runtime: ThreadedRuntime) -> ActorEnvironment:
     """The actors of the daemon, which touch the real world."""
     settings = Settings(
         config.name,
@@ -106,7 +106,7 @@ def production(config: Config, runtime: ThreadedRuntime) -> Cast:
         routes=config.routes,
         hooks=config.hooks,
     )
-    return Cast(
+    return ActorEnvironment(
         settings,
         lambda: Store(config.state_dir, runtime.entropy),
         lambda keys: _gossip(config, runtime, keys),
@@ -185,8 +185,9 @@ def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     return GossipActor(runtime, keys, *_gossip_endpoint(config), limits)
 
 
-class Reloading:
-    """Applies reloads and the commands that change the configuration. See `Cast.reload` and `Cast.switch`."""
+class ConfigUpdater:
+    """Applies reloads and the commands that change the configuration. See `ActorEnvironment.reload` and
+    `ActorEnvironment.switch`."""
 
     def __init__(self, read: Callable[[], Config], running: Config, runtime: ThreadedRuntime) -> None:
         self._read = read
@@ -197,7 +198,7 @@ class Reloading:
         return self._apply(self._read())
 
     def switch(self, command: str, arguments: Mapping[str, object]) -> Reloaded:
-        """See `Cast.switch`."""
+        """See `ActorEnvironment.switch`."""
         running = self._running
         match command:
             case "exit":
@@ -221,7 +222,7 @@ class Reloading:
         cast = self.attach_to(production(self._running, self._runtime))
         return Reloaded(cast, change.at_once, change.restart, replaced)
 
-    def attach_to(self, cast: Cast) -> Cast:
+    def attach_to(self, cast: ActorEnvironment) -> ActorEnvironment:
         return replace(cast, reload=self, switch=self.switch)
 
 
@@ -267,7 +268,7 @@ def serve(config: Config, read: Callable[[], Config] | None = None, only_removes
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
     cast = production(config, runtime)
-    cast = Reloading(read, config, runtime).attach_to(cast) if read is not None else cast
+    cast = ConfigUpdater(read, config, runtime).attach_to(cast) if read is not None else cast
     node = Node(runtime, cast, events.put, only_removes)
     output = OutputFiles()
 

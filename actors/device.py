@@ -10,13 +10,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.descriptors import Descriptors
 from actors.device_former import FormerInterface
 from actors.device_hooks import DeviceHooks
 from actors.device_host import DeviceHost
-from actors.device_target import Target, Underlay
+from actors.device_planner import InterfacePlanner, Underlay
 from actors.device_throttle import RETRY_AFTER, PlanThrottle
 from actors.device_tunnels import TunnelMonitor
 from actors.interface import Interface, OpenBackend
@@ -56,7 +56,7 @@ class DeviceSettings:
 
 
 class DeviceActor(Actor):
-    role = Role.DEVICE
+    role = ActorKind.DEVICE
 
     def __init__(
         self,
@@ -73,13 +73,13 @@ class DeviceActor(Actor):
         self._underlay = underlay
         config = self._config = settings.configured
         view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
-        self._target = Target(replace(view, behind=config.behind), underlay, runtime.wall, settings.worked)
+        self._planner = InterfacePlanner(replace(view, behind=config.behind), underlay, runtime.wall, settings.worked)
         self._interface = Interface(spec, open_backend)
         self._former = FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall)
         descriptors = Descriptors(self.address.watch)
         self._host = DeviceHost(self._interface, descriptors.part(), runtime.now)
         self._tunnels = TunnelMonitor(
-            runtime, settings.handshake_interval, self._interface, self._target, underlay, descriptors
+            runtime, settings.handshake_interval, self._interface, self._planner, underlay, descriptors
         )
         self._throttle = PlanThrottle()
         self._hooks = DeviceHooks(config.hooks, spec.name)
@@ -95,7 +95,7 @@ class DeviceActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.listen(lambda: self.address.tell(m.Resolved()))
-        if self._directory is not None and not self._directory.places:
+        if self._directory is not None and not self._directory.slots:
             # With an empty directory, this actor reaches nobody. It only has to remove an interface that another one
             # has left.
             return self._open(now)
@@ -104,19 +104,19 @@ class DeviceActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._released:
             return []
-        self._throttle.dirty |= self._target.update(message)
+        self._throttle.dirty |= self._planner.update(message)
         self._throttle.handle(message)
         self._tunnels.handle(message, now)
         match message:
             case m.MembersChanged() | m.LivenessChanged() | m.LinksMade() | m.MembersFoundAt():
-                return self._target.inherited_paths()
+                return self._planner.inherited_paths()
             case m.PathsChanged():
                 self._relays_for_peers = message.relays
             case m.DeviceConfigured():
                 self._config = message
                 self._hooks.configure(message.hooks)
             case m.Resolved():
-                self._throttle.dirty |= self._target.choose_again(self._interface.planned, now)
+                self._throttle.dirty |= self._planner.choose_again(self._interface.planned, now)
             case m.Readable():
                 if self._tunnels.port.receive(now) or not self._host.notice_changes(now):
                     self._tunnels.poll_soon(now)
@@ -149,10 +149,10 @@ class DeviceActor(Actor):
         if self._interface.needs_plan:
             self._interface.needs_plan = False
             self._throttle.plan_now()
-        if self._throttle.is_due(len(self._target.view.members), schedule):
+        if self._throttle.is_due(len(self._planner.view.members), schedule):
             return out + self._apply(self._interface.backend, now)
         for message in self._tunnels.act(schedule):
-            self._throttle.dirty |= self._target.update(message)
+            self._throttle.dirty |= self._planner.update(message)
             out.append(message)
         return out
 
@@ -171,7 +171,7 @@ class DeviceActor(Actor):
             self._reopen_at = now + RETRY_AFTER
             return [m.DeviceFailed(self.mesh, error.problem)]
         self._throttle.opened(adopted=bool(state.peers))
-        self._target.take_over(state, (self._interface.handshakes() or {}) if state.peers else {})
+        self._planner.take_over(state, (self._interface.handshakes() or {}) if state.peers else {})
         self._check_at = now + CHECK_INTERVAL
         self._host.listen()
         self._tunnels.opened(now)
@@ -179,7 +179,7 @@ class DeviceActor(Actor):
         taken = self._ports[0] if port != self._ports[0] else 0
         return [
             m.DeviceReady(self.mesh, self._interface.name, backend.kind, port, taken, relays),
-            *self._target.inherited_paths(),
+            *self._planner.inherited_paths(),
         ]
 
     def _after_hook(self, hook: Hook, now: float) -> list[Message]:
@@ -234,7 +234,7 @@ class DeviceActor(Actor):
 
     def _apply(self, backend: Backend, now: float) -> list[Message]:
         """Change the interface to what it should be."""
-        relays_before, state = self._target.relayed, self._target.state(now)
+        relays_before, state = self._planner.relayed, self._planner.state(now)
         if state is None:
             return []
         key_is_published = state.public_key == self._interface.public_key
@@ -252,8 +252,8 @@ class DeviceActor(Actor):
                 self._hooks.reset()
             return [m.DeviceFailed(self.mesh, error.problem)]
         if key_is_published:
-            view = self._target.view
-            self._former.follow(self._target.reported_state(), view.members, view.own in view.rekeyed, now)
+            view = self._planner.view
+            self._former.follow(self._planner.reported_state(), view.members, view.own in view.rekeyed, now)
         self._tunnels.changed(added, now)
         out = self._update_host()
         # If an earlier daemon has left the interface as it should be, there are no operations, but it is reported once.
@@ -264,33 +264,33 @@ class DeviceActor(Actor):
                 self._hooks.begin(Hook.POST_UP, now, map(str, sorted(state.addresses)))
             out.append(
                 m.DeviceApplied(
-                    self.mesh, self._version, self._target.reported_state(), dict(self._interface.operations)
+                    self.mesh, self._version, self._planner.reported_state(), dict(self._interface.operations)
                 )
             )
-        return [*out, *self._target.preshared(state)]
+        return [*out, *self._planner.preshared(state)]
 
     def _check(self, now: float) -> list[Message]:
         """Check whether the interface and the host are still as planned."""
-        self._throttle.dirty |= self._target.drop_expired()
+        self._throttle.dirty |= self._planner.drop_expired()
         self._former.check(now)
         backend = self._interface.backend
         if backend is None:
             return []
-        self._throttle.dirty |= self._target.choose_again(self._interface.planned, now)
+        self._throttle.dirty |= self._planner.choose_again(self._interface.planned, now)
         self._throttle.dirty |= not self._interface.is_unchanged(backend)
         return self._update_host()
 
     def _update_host(self) -> list[Message]:
         """Forward packets for others if they need it, and report what blocks traffic."""
         config = self._config
-        need = self._target.view.forwarding(self._relays_for_peers, config.bridges, config.leads_beyond)
+        need = self._planner.view.forwarding(self._relays_for_peers, config.bridges, config.leads_beyond)
         setting = self._host.ensure_forwarding(need, config.forwarding, config.opens_filters)
         if setting is not None:
             self.runtime.log("info", "forwarding turned on", mesh=self.mesh, what=setting.value)
         return self._report_warnings()
 
     def _report_warnings(self) -> list[Message]:
-        warnings = (*self._target.problems(), *self._host.problems, *self._hooks.problems)
+        warnings = (*self._planner.problems(), *self._host.problems, *self._hooks.problems)
         if warnings == self._warnings:
             return []
         self._warnings = warnings

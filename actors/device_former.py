@@ -103,7 +103,7 @@ class FormerInterface:
         try:
             backend = interface.backend or interface.open((kept.port,))[0]
             # Only the present interface has routes to single members, which limit the size of packets.
-            backend.narrow({})
+            backend.limit_packet_sizes({})
             wanted = second_interface(target, self._mesh, kept.public, kept.port, self._leads)
             interface.change(backend, replace(wanted, peers=self._peers(interface, target, now)))
             interface.let_pass(NOTHING, manage=False)
@@ -115,7 +115,7 @@ class FormerInterface:
         longer members."""
         if now >= self._follows_at or not interface.peers:
             return target.peers
-        keys = {member.standing.wireguard for member in self._members.table.values()}
+        keys = {member.certified.wireguard for member in self._members.table.values()}
         kept = {key: peer for key, peer in interface.peers.items() if key in keys or key in target.peers}
         # Preshared keys are agreed on for the present key only.
         return {key: replace(peer, preshared=None) if peer.preshared else peer for key, peer in kept.items()}

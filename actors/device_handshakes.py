@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from actors.device_target import Target
+from actors.device_planner import InterfacePlanner
 from actors.interface import Interface
-from smeg.device.trials import Trials, has_session
+from smeg.device.trials import EndpointTrials, has_session
 from smeg.device.tunnel_repairs import unknown_to_relays
 from smeg.documents.keys import NodeKey
 from smeg.model.slack import Slack
@@ -33,9 +33,11 @@ WAIT_AFTER_MOVE = 0.3
 class HandshakeStarter:
     """Peers are named by their WireGuard keys."""
 
-    def __init__(self, interface: Interface, target: Target, trials: Trials, slack: Slack[bytes]) -> None:
+    def __init__(
+        self, interface: Interface, target: InterfacePlanner, trials: EndpointTrials, slack: Slack[bytes]
+    ) -> None:
         self._interface = interface
-        self._target = target
+        self._planner = target
         self._trials = trials
         self._slack = slack
         self._keepalives: dict[bytes, float] = {}
@@ -58,7 +60,7 @@ class HandshakeStarter:
     def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
         """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
         relay does not know their sessions. `before`: member → its relay until now."""
-        target = self._target
+        target = self._planner
         if before == target.relayed:
             return
         stats = self._interface.handshakes() or {}
@@ -76,7 +78,7 @@ class HandshakeStarter:
 
     def added(self, keys: Iterable[bytes], wait: float, now: float) -> list[bytes]:
         """A plan has added these peers. Returns the peers with which WireGuard has started a handshake by itself."""
-        planned, relayed = self._interface.planned, self._target.relayed_keys()
+        planned, relayed = self._interface.planned, self._planner.relayed_keys()
         # Idle tunnels through relays make their handshake when they are needed.
         needed = [key for key in keys if key not in relayed or key in self._moved]
         for key in needed:
@@ -97,7 +99,7 @@ class HandshakeStarter:
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
-        is_client, can_dial = self._target.is_client(), self._interface.can_dial
+        is_client, can_dial = self._planner.is_client(), self._interface.can_dial
         stats = (self._interface.handshakes() if is_client or restarts else None) or {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.

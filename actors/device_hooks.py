@@ -69,7 +69,7 @@ class DeviceHooks:
         """The hook that has just ended, if any."""
         if self._run is None or not schedule.is_due(self._poll_at):
             return None
-        if not self._run.look(schedule.now):
+        if not self._run.poll(schedule.now):
             self._poll_at = schedule.now + POLL_INTERVAL
             return None
         run, self._run = self._run, None

@@ -10,21 +10,21 @@ from collections.abc import Iterable, Mapping
 
 from actors.descriptors import Descriptors
 from actors.device_handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
-from actors.device_measuring import PathMeter
-from actors.device_relay import SharedPort
-from actors.device_target import Target, Underlay
+from actors.device_meter import PathMeter
+from actors.device_planner import InterfacePlanner, Underlay
+from actors.device_port import SharedPort
 from actors.interface import Interface
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.path_probes import PathProbes
-from smeg.device.trials import WAKE_DELAY, Trials, has_session
+from smeg.device.trials import WAKE_DELAY, EndpointTrials, has_session
 from smeg.device.tunnel_repairs import answered_through_relay
 from smeg.device.udp_tests import UdpTests
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
 
@@ -44,17 +44,17 @@ class TunnelMonitor:
         runtime: Runtime,
         interval: float,
         interface: Interface,
-        target: Target,
+        target: InterfacePlanner,
         underlay: Underlay,
         descriptors: Descriptors,
     ) -> None:
         self._mesh = target.view.mesh
         self._interval = interval
         self._interface = interface
-        self._target = target
+        self._planner = target
         self._underlay = underlay
         self._slack = Slack[bytes]()
-        self._trials = Trials(interface.public_key, self._slack)
+        self._trials = EndpointTrials(interface.public_key, self._slack)
         self._udp = UdpTests(interface.private_key, runtime.entropy, runtime.wall, self._slack)
         self._probes = PathProbes(interface.private_key, runtime.entropy)
         self.port = SharedPort(
@@ -76,7 +76,7 @@ class TunnelMonitor:
 
     def opened(self, now: float) -> None:
         """The interface exists."""
-        self.port.opened(self._underlay.beside(self._target.view.listen_port))
+        self.port.opened(self._underlay.open_port(self._planner.view.listen_port))
         self._udp.opened(now)
         self._meter.opened()
         if self._interval:
@@ -96,16 +96,16 @@ class TunnelMonitor:
                 self.poll_soon(now)
             case m.LinesMeasured():
                 self._slack.learn(message.tunnels, message.least)
-            case m.ShakeHands() if self._interface.can_dial(message.wireguard):
+            case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 self.handshakes.restart([message.wireguard])
-            case m.LinkRestored() if self._target.is_client():
+            case m.LinkRestored() if self._planner.is_client():
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
                 self.handshakes.send_keepalives(self._open_tunnels(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
             case m.PairMoved():
-                self.port.end_sessions(*self._target.wireguard_keys((message.one, message.other)).values())
+                self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
             case m.HostAsked():
                 self._meter.ping_host(message.member, now)
             case m.HandshakesAsked():
@@ -113,12 +113,12 @@ class TunnelMonitor:
 
     def _open_tunnels(self) -> list[bytes]:
         """All peers, except relayed ones without a session."""
-        relayed = self._target.relayed_keys()
+        relayed = self._planner.relayed_keys()
         stats = (self._interface.handshakes() or {}) if relayed else {}
         return [key for key in self._interface.planned if key not in relayed or has_session(stats.get(key))]
 
     def _paths_changed(self, now: float) -> None:
-        target, by_tcp = self._target, self._target.by_tcp
+        target, by_tcp = self._planner, self._planner.by_tcp
         self._meter.moved()
         self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
@@ -132,7 +132,7 @@ class TunnelMonitor:
 
     def changed(self, added: list[bytes], now: float) -> None:
         """A plan was applied, and has added these peers."""
-        target, relayed, is_new = self._target, self._target.relayed_keys(), self._udp.is_new(now)
+        target, relayed, is_new = self._planner, self._planner.relayed_keys(), self._udp.is_new(now)
         self._trials.keep(self._interface.planned, relayed)
         self.port.planned(relayed)
         self._probes.set_members(target.probe_targets(self._udp.answering_by_udp, now), now)
@@ -155,7 +155,7 @@ class TunnelMonitor:
 
     def _in_missing_family(self, endpoints: Mapping[bytes, Endpoint | None]) -> list[bytes]:
         """The peers whose endpoints have an address family in which this host has no address."""
-        families = {":" in own.host for own in self._underlay.own_places(self._target.view.listen_port)}
+        families = {":" in own.host for own in self._underlay.own_endpoints(self._planner.view.listen_port)}
         remote = {key: at for key, at in endpoints.items() if at is not None and not _is_by_tcp(at)}
         return [key for key, at in remote.items() if families and (":" in at.host) not in families]
 
@@ -171,9 +171,9 @@ class TunnelMonitor:
 
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
-        report, by_tcp = self._report, self._target.by_tcp
-        dialling = self._target.view.dialled.keys() - report.shaken
-        if dialling or by_tcp.keys() & report.silent.keys() or (report.alone and not by_tcp):
+        report, by_tcp = self._report, self._planner.by_tcp
+        dialling = self._planner.view.dialled.keys() - report.direct_works
+        if dialling or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
 
     def _set_idle(self, traffic_descriptor: int | None) -> None:
@@ -193,14 +193,14 @@ class TunnelMonitor:
 
     def _poll(self, now: float) -> list[Message]:
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
-        target, view, stats = self._target, self._target.view, self._interface.handshakes()
+        target, view, stats = self._planner, self._planner.view, self._interface.handshakes()
         if stats is None:
             self._unreadable_until = now + FAST_POLL
             return []
         self.port.receive(now)
         for packet, endpoint in self._probes.due(now):
             self.port.send(packet, endpoint)
-        addresses = self._underlay.talked(self._interface.name)
+        addresses = self._underlay.recent_addresses(self._interface.name)
         active = target.members_at(addresses)
         self._meter.used(active | target.leading_to(addresses), now)
         answered = self._trials.update(stats, now, target.tunnels_to(active), self._interface.take_keepalive_counts())
@@ -226,20 +226,20 @@ class TunnelMonitor:
         """The member takes the source of this packet for this node's endpoint. If that is another port than
         WireGuard's, a relay drops this node's packets for a moment. But from WireGuard's port, it would move a tunnel
         from TCP to UDP too early."""
-        endpoints = self._target.published(key, now)
-        if key in self._target.by_tcp or not self.port.can_pass_on:
-            self._underlay.knock(packet, endpoints)
+        endpoints = self._planner.published(key, now)
+        if key in self._planner.by_tcp or not self.port.can_pass_on:
+            self._underlay.send_from_other_port(packet, endpoints)
         else:
             for endpoint in endpoints:
                 self.port.send(packet, endpoint)
 
-    def _read_udp_answers(self, stats: Mapping[bytes, Handshake], now: float) -> None:
+    def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
         """Find out which members answer by UDP."""
-        target, was_alone = self._target, self._udp.udp_blocked
+        target, was_alone = self._planner, self._udp.udp_blocked
         ages = [each.age for each in stats.values() if each.age is not None and not _is_by_tcp(each.endpoint)]
         if ages:
             self._udp.handshake_completed(now - min(ages))
-        for endpoint, packet in (*self._underlay.answers(), *self.port.take_answers()):
+        for endpoint, packet in (*self._underlay.other_port_answers(), *self.port.take_answers()):
             key = self._udp.receive(packet, now)
             if key is None:
                 continue
@@ -266,14 +266,14 @@ class TunnelMonitor:
 
     # Reports to other actors.
 
-    def _report_tunnels(self, stats: Mapping[bytes, Handshake], now: float) -> list[Message]:
-        target, view, last = self._target, self._target.view, self._report
+    def _report_tunnels(self, stats: Mapping[bytes, PeerStats], now: float) -> list[Message]:
+        target, view, last = self._planner, self._planner.view, self._report
         silent = target.silent(self._trials.silent)
         proven = target.proven(self._probes.answered)
         direct = target.direct_handshakes(stats) | proven & view.dialled.keys()
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         for key in {*view.detours, *view.silent} & target.relayed.keys() - proven:
-            tunnel = stats.get(view.members[key].standing.wireguard)
+            tunnel = stats.get(view.members[key].certified.wireguard)
             if tunnel is not None and tunnel.endpoint is not None and target.is_served_by_tcp(key, tunnel.endpoint):
                 target.found(key, tunnel.endpoint)
             else:
@@ -281,13 +281,13 @@ class TunnelMonitor:
         restored, alone = self._udp_restored, self._udp.udp_blocked
         same = (silent.keys(), direct, restored, alone) == (
             last.silent.keys(),
-            last.shaken,
-            last.open_again,
-            last.alone,
+            last.direct_works,
+            last.udp_restored,
+            last.udp_blocked,
         )
         if same and (len(silent) > MOST_DETAILED or all(silent[key].tried == last.silent[key].tried for key in silent)):
             return []
-        endpoints = self._underlay.own_places(view.listen_port) if silent else ()
+        endpoints = self._underlay.own_endpoints(view.listen_port) if silent else ()
         self._report = m.TunnelsSeen(self._mesh, last.version + 1, silent, direct, endpoints, restored, alone)
         return [self._report]
 
@@ -297,13 +297,15 @@ class TunnelMonitor:
         if active:
             self._set_idle(None)
         elif not self._trials.busy:
-            self._set_idle(self._underlay.talk_descriptor())
-        view = self._target.view
-        negotiates = self._target.is_client() or view.dialled or view.detours
+            self._set_idle(self._underlay.traffic_descriptor())
+        view = self._planner.view
+        negotiates = self._planner.is_client() or view.dialled or view.detours
         if not negotiates or (not active and self._traffic_version):
             return []
         self._traffic_version += 1
-        return [m.TunnelsUsed(self._mesh, self._traffic_version, active, self._underlay.own_places(view.listen_port))]
+        return [
+            m.TunnelsUsed(self._mesh, self._traffic_version, active, self._underlay.own_endpoints(view.listen_port))
+        ]
 
 
 def _is_by_tcp(endpoint: Endpoint | None) -> bool:

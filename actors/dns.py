@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -30,7 +30,7 @@ until the next check."""
 
 
 class DnsActor(Actor):
-    role = Role.DNS
+    role = ActorKind.DNS
 
     def __init__(
         self,
@@ -75,13 +75,13 @@ class DnsActor(Actor):
                     self._open(now)
                 if self._expiry_at is not None and now >= self._expiry_at:
                     self._expiry_at = None
-                    self._zone.look()
+                    self._zone.remove_expired()
             case m.MeshStarted(mesh):
                 if self._retry_at is not None:
                     # One of the addresses may belong to this mesh.
                     self._retry_at = now
                 if self._resolved is not None:
-                    self._zone.hear(message)
+                    self._zone.update(message)
                     short = f".{SHORT}.{'.'.join(self._zone.apex)}"
                     self._resolved.add(mesh, message.interface, (*self._zones(mesh), short))
             case m.Resolved():
@@ -89,7 +89,7 @@ class DnsActor(Actor):
             case m.MeshStopped(mesh):
                 if self._resolved is not None:
                     self._resolved.remove(mesh)
-        self._zone.hear(message)
+        self._zone.update(message)
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
@@ -161,7 +161,7 @@ class DnsActor(Actor):
         problems = (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
         zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
         last = self._last_report
-        same = last is not None and (last.places, last.problems, last.zones) == (endpoints, problems, zones)
+        same = last is not None and (last.endpoints, last.problems, last.zones) == (endpoints, problems, zones)
         if same and not (self._has_new_queries() and now >= self._reported_at + REPORT_INTERVAL):
             return []
         self._version += 1

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -41,7 +41,7 @@ CODES = (EXIT_GONE, OPEN, UNTRANSLATED, IPV4_CLASH, "packet-filter")
 
 
 class ExitActor(Actor):
-    role = Role.EXIT
+    role = ActorKind.EXIT
 
     def __init__(
         self,
@@ -85,7 +85,7 @@ class ExitActor(Actor):
         match message:
             case m.Request(ticket):
                 self._waiting[ticket] = now + REPLY_TIMEOUT
-            case m.Readable() if self._watch is not None and self._watch.heard():
+            case m.Readable() if self._watch is not None and self._watch.has_changed():
                 self._check_at = max(now, self._paused_until)
             case m.DeviceReady():
                 # The interface may be a new one, without addresses.

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from random import Random
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.beats import Beats
 from actors.counted_gossip import CountedGossip
@@ -76,7 +76,7 @@ __getattr__ = departed(__name__)
 
 
 class GossipActor(Actor):
-    role = Role.GOSSIP
+    role = ActorKind.GOSSIP
 
     def __init__(
         self,
@@ -298,7 +298,7 @@ class GossipActor(Actor):
         for event in events:
             match event:
                 case AddressReported(curve, address):
-                    self._addresses.discovery.hear(curve, address)
+                    self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.changes()
                     self._ask_for_own_address(now)
                 case InboundOpened(curve, line):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Network
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -36,7 +36,7 @@ def _clashing(meshes: Iterable[Network]) -> list[Network]:
 
 
 class HostsActor(Actor):
-    role = Role.HOSTS
+    role = ActorKind.HOSTS
 
     def __init__(self, runtime: Runtime, path: str, zone: str = "smeg") -> None:
         super().__init__(runtime)
@@ -51,10 +51,10 @@ class HostsActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if isinstance(message, m.Tick):
             if now >= self._write_at:
-                self._zone.look()
+                self._zone.remove_expired()
                 return self._write(now)
             return []
-        self._zone.hear(message)
+        self._zone.update(message)
         changed = self._zone.version != self._written_version or isinstance(message, m.Resolved)
         if changed and self._zone.started():
             self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))

@@ -21,10 +21,10 @@ from smeg.model.device import (
     KINDS,
     Backend,
     DeviceState,
-    Handshake,
     InterfaceSpec,
     OnHost,
     Operation,
+    PeerStats,
     RemovePeer,
     SetPeer,
     Table,
@@ -141,7 +141,7 @@ class Interface:
 
     def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
-        return isinstance(self.backend, OnHost) and self.backend.heard()
+        return isinstance(self.backend, OnHost) and self.backend.has_changed()
 
     def is_in_place(self) -> bool:
         """Whether addresses, routes and rules are as planned. Peers are not checked, because reading thousands is
@@ -150,7 +150,7 @@ class Interface:
             return True
         known = self._known.without_peers()
         try:
-            found = self.backend.look()
+            found = self.backend.read_link()
         except LocalError:
             return False
         return known == replace(found, public_key=known.public_key, listen_port=known.listen_port, fwmark=known.fwmark)
@@ -160,7 +160,7 @@ class Interface:
         still drop."""
         return self.backend.let_pass(need, manage) if isinstance(self.backend, OnHost) else []
 
-    def handshakes(self) -> Mapping[bytes, Handshake] | None:
+    def handshakes(self) -> Mapping[bytes, PeerStats] | None:
         """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next check of the interface
         then finds the reason."""
         try:
@@ -176,7 +176,7 @@ class Interface:
         """Limit the size of packets on these routes, in bytes. Returns whether that worked."""
         try:
             if self.backend is not None:
-                self.backend.narrow(sizes)
+                self.backend.limit_packet_sizes(sizes)
         except LocalError:
             return False
         return self.backend is not None

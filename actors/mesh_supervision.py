@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from math import inf
 
-from actors.address import Address, Role
-from actors.mesh_group import ActorFactory
+from actors.address import ActorKind, Address
+from actors.factory import ActorFactory
 from actors.meshes import MeshEntry, Meshes
 from actors.supervision import DAY, Supervisor
 from actors.wiring import OF_A_MESH, Directory, Slot
@@ -58,7 +58,7 @@ class MeshSupervision:
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
         # Tell Control before the new actors begin, because they may soon send it messages about this mesh.
-        self._supervisor.tell([(Role.CONTROL, "")], entry.announcement())
+        self._supervisor.tell([(ActorKind.CONTROL, "")], entry.announcement())
 
     def started(self, started: m.MeshStarted) -> Iterable[Message]:
         """The actors of the mesh report that it works."""
@@ -91,7 +91,7 @@ class MeshSupervision:
         entry = self._meshes.get(mesh)
         if entry is None or entry.stopping or entry.restarting or self._supervisor.is_shutting_down:
             return []
-        self._supervisor.tell([(Role.HEARTBEAT, mesh)], m.Restarting())
+        self._supervisor.tell([(ActorKind.HEARTBEAT, mesh)], m.Restarting())
         return self._replace(entry, self._slots(mesh), 0.0, now)
 
     def _replace(self, entry: MeshEntry, slots: list[Slot], wait: float, now: float) -> Iterable[Message]:
@@ -164,7 +164,7 @@ class MeshSupervision:
             entry.ended = Ended(mesh, problem, self._wall())
             self.show_ended(entry.ended, now)
         self.start_cleaner(mesh)
-        self._supervisor.tell([(Role.DEVICE, mesh)], m.Release())
+        self._supervisor.tell([(ActorKind.DEVICE, mesh)], m.Release())
         return self._supervisor.stop(self._slots(mesh), now, lambda _: self._forget(mesh))
 
     def show_ended(self, ended: Ended, now: float) -> None:
@@ -177,11 +177,13 @@ class MeshSupervision:
     def start_cleaner(self, mesh: str) -> Address | None:
         """A device actor that has failed cannot remove its interface. Start another one for that. Its messages reach
         nobody."""
-        entry, slot = self._meshes.get(mesh), (Role.DEVICE, mesh)
+        entry, slot = self._meshes.get(mesh), (ActorKind.DEVICE, mesh)
         if entry is None or entry.has_cleaner or self._supervisor.addresses([slot]):
             return None
         entry.has_cleaner = True
-        address = self._supervisor.start(slot, self._factory.make_mesh_actor(Role.DEVICE, entry, self._meshes.values()))
+        address = self._supervisor.start(
+            slot, self._factory.make_mesh_actor(ActorKind.DEVICE, entry, self._meshes.values())
+        )
         address.tell(Directory(0, {}))
         return address
 

@@ -104,7 +104,7 @@ class Meshes(dict[str, MeshEntry]):
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*routed, *(network_of(mesh).network for mesh in self)]
-        stored = authority.found(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
+        stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
         return self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
 
     def joined(self, text: str) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -23,7 +23,7 @@ PAGE_TIMEOUT = 5.0
 
 
 class MetricsActor(Actor):
-    role = Role.METRICS
+    role = ActorKind.METRICS
 
     def __init__(self, runtime: Runtime, address: IPv4Address | IPv6Address, port: int) -> None:
         super().__init__(runtime)

@@ -10,26 +10,26 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from math import inf
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
-from actors.cast import Cast
-from actors.endings import STAGES
-from actors.mesh_group import ActorFactory
+from actors.environment import ActorEnvironment
+from actors.factory import ActorFactory
 from actors.mesh_supervision import MeshSupervision
 from actors.meshes import MeshEntry, Meshes
 from actors.reloading import SWITCHES, Reloading
 from actors.runtime import Runtime
+from actors.stop_order import STAGES
 from actors.supervision import DAY, Supervisor
 from actors.wiring import Slot
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.admins import COMMANDS as ADMIN_COMMANDS
-from smeg.local.card_requests import COMMANDS as CARD_COMMANDS
 from smeg.local.ipv4_setting import COMMAND as SET_IPV4
+from smeg.local.leaving import COMMAND as PARTING
 from smeg.local.mesh_rules import COMMANDS as RULES_COMMANDS
 from smeg.local.own_role import TEST
-from smeg.local.parting import COMMAND as PARTING
+from smeg.local.profile_commands import COMMANDS as CARD_COMMANDS
 from smeg.local.root_key import COMMANDS as ROOT_COMMANDS
 from smeg.local.settings import Keys
 from smeg.membership.core import HISTORY
@@ -41,11 +41,19 @@ from smeg.schedule import act_until_settled
 
 STORE_FAILURE_SHOWN_FOR = 10.0
 """seconds. Writes are tried again every 5 s, so by then another one would have failed."""
-OPTIONAL = (Role.PROBER, Role.PORT_MAPPING, Role.DNS, Role.METRICS, Role.HOSTS, Role.EXIT, Role.RULES)
-TUNNELS = frozenset({Role.DEVICE, Role.PATHS})
+OPTIONAL = (
+    ActorKind.PROBER,
+    ActorKind.PORT_MAPPING,
+    ActorKind.DNS,
+    ActorKind.METRICS,
+    ActorKind.HOSTS,
+    ActorKind.EXIT,
+    ActorKind.RULES,
+)
+TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
 """Actors that get no `Release` if the tunnels stay for the next daemon."""
 
-ANSWERED_BY = {EVICTED: Role.PATHS, HISTORY: Role.MEMBERSHIP}
+ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 """The actor that answers a command about a mesh, where it is not `Mesh`."""
 MESH_COMMANDS = frozenset(
     {
@@ -72,10 +80,14 @@ __getattr__ = departed(__name__)
 
 
 class Node(Actor):
-    role = Role.NODE
+    role = ActorKind.NODE
 
     def __init__(
-        self, runtime: Runtime, cast: Cast, finished: Callable[[Problem | None], None], clean_up_only: bool = False
+        self,
+        runtime: Runtime,
+        cast: ActorEnvironment,
+        finished: Callable[[Problem | None], None],
+        clean_up_only: bool = False,
     ) -> None:
         """`clean_up_only`: start no mesh, but remove the interfaces that an earlier daemon has left, and end."""
         super().__init__(runtime)
@@ -104,22 +116,22 @@ class Node(Actor):
     # Beginning.
 
     def begin(self, now: float) -> Iterable[Message]:
-        self._start_daemon_actor(Role.STORE)
+        self._start_daemon_actor(ActorKind.STORE)
         return self._publish()
 
     def open(self) -> None:
         """Start the daemon. Everything begins when this actor gets its first directory."""
         self.address.tell(self._supervisor.directory())
 
-    def _start_daemon_actor(self, role: Role) -> None:
+    def _start_daemon_actor(self, role: ActorKind) -> None:
         self._supervisor.start((role, ""), self._factory.make_daemon_actor(role))
 
     def _publish(self) -> Iterable[Message]:
         """Send a new directory to all actors. Returns the report for `status`."""
         directory = self._supervisor.directory()
-        before, control = self._directory, directory.places.get((Role.CONTROL, ""))
+        before, control = self._directory, directory.slots.get((ActorKind.CONTROL, ""))
         self._use_directory(directory, self.runtime.now())
-        if control is not None and before is not None and control is not before.places.get((Role.CONTROL, "")):
+        if control is not None and before is not None and control is not before.slots.get((ActorKind.CONTROL, "")):
             # A new Control actor has to know the meshes before it gets snapshots about them.
             for entry in self._meshes.values():
                 control.tell(entry.announcement())
@@ -196,7 +208,7 @@ class Node(Actor):
             self._supervisor.add_problem(problem, now + DAY if problem.code == "database-damaged" else inf)
         for ended in loaded.ended:
             self._mesh_supervision.show_ended(ended, now)
-        for role in (Role.GOSSIP, Role.ROUTING, Role.CONTROL, *self._factory.cast.optional()):
+        for role in (ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.cast.optional()):
             self._start_daemon_actor(role)
         return self._publish()
 
@@ -300,7 +312,7 @@ class Node(Actor):
 
     def _forward_to_mesh(self, request: m.Request) -> Iterable[Message]:
         entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
-        addresses = self._supervisor.addresses([(ANSWERED_BY.get(request.command, Role.MESH), entry.stored.id)])
+        addresses = self._supervisor.addresses([(ANSWERED_BY.get(request.command, ActorKind.MESH), entry.stored.id)])
         if not addresses:
             raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
         entry.track_request(request)
@@ -321,7 +333,7 @@ class Node(Actor):
             return self._supervisor.ended(actor_id, now)
         role, mesh = slot
         wait = self._supervisor.failed(slot, message.problem, now)
-        if role is Role.DEVICE:
+        if role is ActorKind.DEVICE:
             self._mesh_supervision.device_failed(mesh, actor_id)
         out = self._supervisor.ended(actor_id, now)
         if self._supervisor.is_shutting_down:
@@ -334,7 +346,7 @@ class Node(Actor):
         self._supervisor.call_at(now + wait, lambda _: self._restart(role))
         return [*out, *self._publish()]
 
-    def _restart(self, role: Role) -> Iterable[Message]:
+    def _restart(self, role: ActorKind) -> Iterable[Message]:
         """An actor of the daemon has ended. Start it again, unless the configuration no longer wants it."""
         if self._supervisor.is_shutting_down:
             return []
@@ -362,12 +374,12 @@ class Node(Actor):
         roles, timeout = STAGES[number]
         # Whether the actors of this stage remove what they hold outside the process.
         releases = stays is m.Stays.NOTHING or (stays is m.Stays.TUNNELS and TUNNELS.isdisjoint(roles))
-        if releases and Role.DEVICE in roles:
+        if releases and ActorKind.DEVICE in roles:
             for mesh in self._meshes:
                 self._mesh_supervision.start_cleaner(mesh)
         slots: list[Slot] = [(role, mesh) for role in roles for mesh in ("", *self._meshes)]
         if releases:
             self._supervisor.tell(slots, m.Release())
         if stays is not m.Stays.NOTHING:
-            self._supervisor.tell([slot for slot in slots if slot[0] is Role.HEARTBEAT], m.Restarting())
+            self._supervisor.tell([slot for slot in slots if slot[0] is ActorKind.HEARTBEAT], m.Restarting())
         return self._supervisor.stop(slots, now, lambda at: self._stop_stage(number + 1, problem, at, stays), timeout)

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.system.resolver import Resolver
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import Line, Switchboard
+from smeg.membership.switchboard import ConnectionTarget, Switchboard
 
 
 class Outbox:
@@ -69,14 +69,14 @@ class Outbox:
         for message in self.held.take(curve):
             self._transmit(curve, message)
 
-    def _is_ready(self, line: Line) -> bool:
+    def _is_ready(self, line: ConnectionTarget) -> bool:
         """Whether there is a connection, or no endpoint at which to make one. Held messages are sent first."""
         if not self.transport.reaches(line.curve):
             return not line.endpoints
         self.flush(line.curve)
         return True
 
-    def _hold(self, line: Line, message: Outgoing, now: float) -> None:
+    def _hold(self, line: ConnectionTarget, message: Outgoing, now: float) -> None:
         self.dial(line.curve, line.endpoints, now)
         self.held.add(line.curve, line.endpoints, message, now)
 

@@ -13,7 +13,7 @@ from smeg.local.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 
 REFRESH_EVERY = 30.0
-LOOK_SOON = 0.3
+REFRESH_SOON = 0.3
 """seconds between two readings of this host's own addresses, and from a change that the kernel reports until the next
 reading. Often several addresses change together."""
 
@@ -35,7 +35,7 @@ class OwnAddresses:
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
         if self._watch.changed():
-            self.refresh_at = min(self.refresh_at, now + LOOK_SOON)
+            self.refresh_at = min(self.refresh_at, now + REFRESH_SOON)
 
     def refresh(self, now: float) -> set[str]:
         """Read this host's own addresses again. Returns those that are gone."""

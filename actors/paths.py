@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import CoreActor
 from actors.runtime import Runtime
 from smeg.paths.core import Paths
 
 
 class PathsActor(CoreActor):
-    role = Role.PATHS
+    role = ActorKind.PATHS
 
     def __init__(self, runtime: Runtime, mesh: str, core: Paths) -> None:
         super().__init__(runtime, mesh, core)

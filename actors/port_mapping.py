@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from math import inf
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -34,7 +34,7 @@ class RouterAnswered:
 
 
 class PortMappingActor(Actor):
-    role = Role.PORT_MAPPING
+    role = ActorKind.PORT_MAPPING
 
     def __init__(self, runtime: Runtime, nonce: bytes) -> None:
         super().__init__(runtime)
@@ -101,7 +101,7 @@ class PortMappingActor(Actor):
         def request() -> None:
             try:
                 endpoints = self._mappings.keep_open(wanted, beats)
-                self.address.tell(RouterAnswered(endpoints, self._mappings.next_look()))
+                self.address.tell(RouterAnswered(endpoints, self._mappings.next_deadline()))
             except LocalError as error:
                 self.address.tell(RouterAnswered({}, 0.0, error.problem))
 

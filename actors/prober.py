@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from ipaddress import IPv6Network
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -26,7 +26,7 @@ million routes."""
 
 
 class ProberActor(Actor):
-    role = Role.PROBER
+    role = ActorKind.PROBER
 
     def __init__(
         self,

@@ -14,7 +14,7 @@ from actors.config_file import ConfigFile
 from actors.daemon import run
 from smeg import __version__
 from smeg.edges.system.program import Program
-from smeg.edges.system.standard_streams import told_plainly
+from smeg.edges.system.standard_streams import plain_errors
 from smeg.errors import LocalError, Problem
 from smeg.model.restored import REPLACED
 
@@ -55,7 +55,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
 
 
 def _fail(problem: Problem) -> NoReturn:
-    with told_plainly():
+    with plain_errors():
         click.echo(f"error: {problem.message}", err=True)
         if problem.hint:
             click.echo(f"hint: {problem.hint}", err=True)

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from actors.address import Role
-from actors.cast import Reloaded
-from actors.mesh_group import ActorFactory
+from actors.address import ActorKind
+from actors.environment import Reloaded
+from actors.factory import ActorFactory
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from actors.supervision import Supervisor
@@ -32,7 +32,7 @@ class Reloading:
         factory: ActorFactory,
         supervisor: Supervisor,
         meshes: Meshes,
-        restart_actor: Callable[[Role], Iterable[Message]],
+        restart_actor: Callable[[ActorKind], Iterable[Message]],
     ) -> None:
         self._runtime = runtime
         self._factory = factory
@@ -62,18 +62,18 @@ class Reloading:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         reloaded = switch(request.command, request.arguments)
         out = self._apply(reloaded, now, request)
-        return out if Role.EXIT in reloaded.replaced else [*out, *self._confirm(request)]
+        return out if ActorKind.EXIT in reloaded.replaced else [*out, *self._confirm(request)]
 
     def _confirm(self, request: m.Request) -> Iterable[Message]:
         """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
-        addresses = self._supervisor.addresses([(Role.EXIT, "")])
+        addresses = self._supervisor.addresses([(ActorKind.EXIT, "")])
         for address in addresses:
             address.tell(request)
         return [] if addresses else [m.Reply(request.ticket, {})]
 
-    def _replace(self, role: Role, request: m.Request | None, now: float) -> Iterable[Message]:
+    def _replace(self, role: ActorKind, request: m.Request | None, now: float) -> Iterable[Message]:
         out = self._restart_actor(role)
-        return [*out, *self._confirm(request)] if request is not None and role is Role.EXIT else out
+        return [*out, *self._confirm(request)] if request is not None and role is ActorKind.EXIT else out
 
     def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
         changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))

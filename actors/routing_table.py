@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import CoreActor
 
 
 class RoutingTableActor(CoreActor):
-    role = Role.ROUTING
+    role = ActorKind.ROUTING

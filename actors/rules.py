@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -74,7 +74,7 @@ class _Mesh:
 class RulesActor(Actor):
     """`open_table` gives the table for the name of an interface."""
 
-    role = Role.RULES
+    role = ActorKind.RULES
 
     def __init__(self, runtime: Runtime, own: NodeKey, open_table: Callable[[str], Table] = RulesTable) -> None:
         super().__init__(runtime)
@@ -109,7 +109,7 @@ class RulesActor(Actor):
                     stopped.table.remove()
             case m.GossipReady():
                 self._gossip_port = message.port
-            case m.Readable() if self._watch is not None and self._watch.heard():
+            case m.Readable() if self._watch is not None and self._watch.has_changed():
                 self._check_at = max(now, self._paused_until)
         return []
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from smeg import messages as m
@@ -58,7 +58,7 @@ class Disk(Protocol):
 
 
 class StoreActor(Actor):
-    role = Role.STORE
+    role = ActorKind.STORE
 
     def __init__(self, runtime: Runtime, open_disk: Callable[[], Disk]) -> None:
         super().__init__(runtime)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from math import inf
 
-from actors.address import Address, Role
+from actors.address import ActorKind, Address
 from actors.base import Actor
 from actors.runtime import Runtime
 from actors.wiring import Directory, Slot
@@ -74,7 +74,7 @@ class Supervisor:
         """A new version of the directory."""
         self._version += 1
         running = {slot: child.address for slot, child in self._children.items() if child.address is not None}
-        return Directory(self._version, {**running, (Role.NODE, ""): self._node})
+        return Directory(self._version, {**running, (ActorKind.NODE, ""): self._node})
 
     def addresses(self, slots: Iterable[Slot] | None = None) -> list[Address]:
         """The running actors in these slots, or in all."""

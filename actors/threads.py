@@ -13,8 +13,8 @@ import pykka
 
 from actors.address import Address, Addressable
 from actors.logs import log
+from actors.poller import Poller
 from actors.runtime import INBOX_BOUND, URGENT
-from actors.watcher import Poller
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick

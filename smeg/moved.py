@@ -1,4 +1,4 @@
-"""Lets programs import modules and names from the places that they had in release 1.
+"""Lets programs import modules and names from where they were in a release.
 
 `smeg`, `actors` and `scenarios` install the finder. Python asks it last, only for modules that it has found nowhere
 else. So it costs nothing until an old name is imported. `docs/compatibility.md` has the promise, `tests/released/`
@@ -111,7 +111,58 @@ MODULES = {
 }
 """By folder: the modules in it that were beside it in release 1. `old=new` if the module has another name now."""
 
+RENAMED_MODULES = {
+    "actors.cast": "actors.environment",
+    "actors.device_measuring": "actors.device_meter",
+    "actors.device_pace": "actors.device_throttle",
+    "actors.device_target": "actors.device_planner",
+    "actors.endings": "actors.stop_order",
+    "actors.makers": "actors.factory",
+    "actors.mesh_group": "actors.factory",
+    "scenarios.playing.choosing": "scenarios.playing.host_chooser",
+    "scenarios.playing.story": "scenarios.playing.time_series",
+    "scenarios.playing.witnesses": "scenarios.playing.observations",
+    "scenarios.real.players": "scenarios.real.real_host",
+    "scenarios.reports.minds": "scenarios.reports.liveness_raster",
+    "scenarios.simulated.papers": "scenarios.simulated.mesh_documents",
+    "scenarios.simulated.players": "scenarios.simulated.simulated_host",
+    "smeg.api.answers": "smeg.api.responses",
+    "smeg.api.changing": "smeg.api.write_operations",
+    "smeg.api.reading": "smeg.api.read_operations",
+    "smeg.cli.asking": "smeg.cli.settings",
+    "smeg.cli.parting": "smeg.cli.losses",
+    "smeg.cli.reaching": "smeg.cli.connectivity",
+    "smeg.cli.settling": "smeg.cli.config_update",
+    "smeg.device.nudges": "actors.device_handshakes",
+    "smeg.documents.card": "smeg.documents.profile",
+    "smeg.documents.rulings": "smeg.documents.admin_documents",
+    "smeg.edges.gossip.judge": "smeg.edges.gossip.message_filter",
+    "smeg.edges.gossip.knock": "smeg.device.initiation",
+    "smeg.edges.gossip.links": "smeg.edges.gossip.dialler",
+    "smeg.edges.gossip.own_present_names": "smeg.edges.gossip.proven_endpoints",
+    "smeg.edges.gossip.waiting": "smeg.edges.gossip.socket_poller",
+    "smeg.liveness.accusations": "smeg.liveness.suspicions",
+    "smeg.liveness.accusers": "smeg.liveness.false_death_alarm",
+    "smeg.liveness.claims": "smeg.liveness.dissemination",
+    "smeg.liveness.own_line": "smeg.liveness.local_health",
+    "smeg.liveness.suspicion": "smeg.liveness.flap_damping",
+    "smeg.local.card_requests": "smeg.local.profile_commands",
+    "smeg.local.listing": "smeg.local.history_lists",
+    "smeg.local.neighbours": "smeg.local.directory",
+    "smeg.local.parting": "smeg.local.leaving",
+    "smeg.local.standing": "smeg.local.membership_alarms",
+    "smeg.local.vouching": "smeg.local.static_client_host",
+    "smeg.paths.desk": "smeg.paths.context",
+    "smeg.paths.dialling": "smeg.paths.direct_paths",
+    "smeg.paths.key_letters": "smeg.paths.key_messages",
+    "smeg.paths.last_resort": "smeg.paths.tcp_fallback",
+    "smeg.paths.letters": "smeg.paths.path_messages",
+    "smeg.paths.pairs": "smeg.paths.detours",
+}
+"""Modules that got another name after release 2."""
+
 NAMES = {
+    "scenarios.real.hosts": "scenarios.real.namespaces",
     "scenarios.script.values": "smeg.notation",
     "actors.daemon": "actors.config_file actors.program",
     "actors.device": "actors.device_throttle actors.interface",
@@ -119,38 +170,52 @@ NAMES = {
     "actors.node": "actors.mesh_supervision",
     "smeg.answers.dashboard": "smeg.answers.problems",
     "smeg.api.models": "smeg.api.bodies smeg.api.notations",
-    "smeg.cli.program": "smeg.cli.asking",
+    "smeg.cli.program": "smeg.cli.settings",
     "smeg.device.relays": "smeg.device.hops",
     "smeg.documents.records": "smeg.documents.removes",
-    "smeg.documents.rulings": "smeg.documents.removes",
+    "smeg.documents.admin_documents": "smeg.documents.removes",
     "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours",
     "smeg.liveness.core": "smeg.liveness.detection",
     "smeg.liveness.failure_detector": "smeg.liveness.beat",
-    "smeg.local.core": "smeg.local.contacts smeg.local.parting smeg.local.progress smeg.local.publishing",
+    "smeg.local.core": "smeg.local.contacts smeg.local.leaving smeg.local.progress smeg.local.publishing",
 }
 """Modules from which some names have moved, and the modules where these names are now."""
 
 RENAMED = """
-    Accusing=Accusations Circle=Recipients Doubt=Isolation Edge=WatchedMember Hearing=OwnLine Verdicts=MemberStates
-    Watch=FailureDetector
-    Company=Neighbours Deed=Act Deeds=SimulatedActions HeardOffers=ReceivedAdvertisements MAX_WAYS=MAX_PATHS
-    Fate=EvictionEffects find_fate=effects_of_evicting following=admitted_below hosted=admitted_by
-    Finding=Dialability places=memberships
-    FAREWELLS=EXTRA_RECIPIENTS LEAVE_LINGER=LINGER_AFTER_LEAVE MAX_PRESENTED=MAX_INTRODUCTION_ITEMS
-    said_by=contents_of unite=deduplicate proven=verify_admission trouble=problem_of
-    papers=certificates Papers=Certificates is_paper=is_certificate
-    Notary=Verifier Offer=Advertisement Offers=Advertisements OffersChanged=AdvertisementsChanged
-    OwnCarrier=OwnRelay OwnOffers=OwnAdvertisements Passports=ForeignMembers Pool=CertificateStore
-    RealDeeds=RealActions RealTraffic=Traffic SimulatedTraffic=Traffic Way=MeshPath
-    check_offer=check_advertisement may_offer=may_advertise
-    offered=advertised offered_prefix=advertised_prefix offers=advertisements pack_ways=pack_paths
-    read_offer=read_advertisement seal_way=seal_path unpack_ways=unpack_paths
+    Site=HostInfo Told=RunData Led=MeshSample Happened=EventSpan place=x_of
+    Accusing=Accusations Act=PlannedAct Asked=DaemonParam Asking=Body Became=TranslatedKey Card=NodeProfile
+    Cast=ActorEnvironment Choice=RelayChoice Circle=Recipients Company=MemberDirectory Daemon=DaemonFacts
+    Deed=PlannedAct Deeds=SimulatedActions Desk=PathContext Dialling=DirectPaths Doubt=Isolation ENOUGH=ENOUGH_CONTACTS
+    Edge=WatchedMember Evictions=EvictionChecks FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects Finding=Dialability
+    Handshake=PeerStats HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter
+    LEAVE_LINGER=LINGER_AFTER_LEAVE Lack=NoKeyReason LastResort=TcpFallback Letter=PathMessage Line=ConnectionTarget
+    Links=LinkEditor Links=LocalNetworks MAX_PRESENTED=MAX_INTRODUCTION_ITEMS MAX_WAYS=MAX_PATHS
+    MOST_JOINED=MAX_PER_CHANGE MOST_REASONS=MAX_LABEL_VALUES MOST_ROUTES=MAX_PER_CHANGE Measuring=PathMeter
+    Neighbours=MemberDirectory Notary=Verifier Offer=ActiveCode Offer=Advertisement Offers=ActiveCodes
+    Offers=Advertisements OffersChanged=AdvertisementsChanged OwnCarrier=OwnRelay OwnOffers=OwnAdvertisements
+    Pair=Detour Papers=Certificates Passports=ForeignMembers PathsLeft=PathsInherited Player=SimulatedHost
+    Pool=CertificateStore PresharedKeys=KeyNegotiator Question=KeyRequest Question=PendingRequest RealDeeds=RealActions
+    RealTraffic=Traffic Reloading=ConfigUpdater Role=ActorKind STANDING=ROUTE_ALARMS Settings=CliSettings
+    ShakeHands=RestartTunnel SimulatedTraffic=Traffic Standing=CertifiedNode Standing=HostState Taken=IntakeResult
+    Target=InterfacePlanner Trials=EndpointTrials Truth=GroundTruth Tunnel=DirectPath Tunnels=ClientRelays
+    Verdicts=MemberStates WINDOW=BATCH_TIME Watch=FailureDetector Way=MeshPath Way=PacketPath Wish=RoleSetting
+    Words=KeyMessage Wrong=ReportMistake answers=other_port_answers beside=open_port beside=second_interface
+    best_place=easiest_endpoint cancelled_at=cancellation_key check_offer=check_advertisement fetch=fetch_token
+    find_fate=effects_of_evicting find_present_names=find_memberships following=admitted_below found=create_mesh
+    hosted=admitted_by in_order=candidate_endpoints is_paper=is_certificate is_predecessors=is_predecessor_file
+    knock=send_from_other_port machine=machine_format may_offer=may_advertise offer=offer_token offered=advertised
+    offered_prefix=advertised_prefix offers=advertisements own_present_names=own_endpoints pack_ways=pack_paths
+    papers=certificates place=endpoint place=name_and_protocol places=dial_endpoints places=direct_endpoints
+    places=ipv6_numbers places=memberships places=ring_positions proven=verify_admission put_back=restore_archive
+    read_offer=read_advertisement said=sorted_annexes said_by=contents_of seal_way=seal_path tell=print_labelled
+    told=history_as_json told_plainly=plain_errors trouble=problem_of unite=deduplicate unpack_ways=unpack_paths
+    verified=verify_history whole=integer_argument
 """
 """Renamed names within modules, `old=new`."""
 
 
 @cache
-def _places() -> dict[str, str]:
+def _present_names() -> dict[str, str]:
     """The present name of each module, by its old one."""
     found = {}
     for folder, words in MODULES.items():
@@ -160,23 +225,23 @@ def _places() -> dict[str, str]:
             found[f"{before}.{old}"] = f"{folder}.{new or old}"
             if new:
                 found[f"{folder}.{old}"] = f"{folder}.{new}"
-    return found
+    return {old: RENAMED_MODULES.get(new, new) for old, new in found.items()} | RENAMED_MODULES
 
 
-@cache
-def _names() -> dict[str, str]:
-    return dict(word.split("=") for word in RENAMED.split())
+def _new_names(old: str) -> list[str]:
+    """Different modules may have used the same name."""
+    return [word.removeprefix(f"{old}=") for word in RENAMED.split() if word.startswith(f"{old}=")]
 
 
 def departed(module: str) -> Callable[[str], object]:
     """The `__getattr__` of a module, for names that have moved."""
 
     def find(name: str) -> object:
-        today = _places().get(module, module)
+        today = _present_names().get(module, module)
         # Python itself asks for names such as `__path__`. No module must be imported for these.
-        for place in () if name.startswith("__") else (today, *NAMES.get(today, "").split()):
-            found = vars(import_module(place))
-            for known in (name, _names().get(name)):
+        for candidate in () if name.startswith("__") else (today, *NAMES.get(today, "").split()):
+            found = vars(import_module(candidate))
+            for known in (name, *_new_names(name)):
                 if known in found:
                     return found[known]
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
@@ -191,23 +256,23 @@ class _Loader(Loader):
         return None
 
     def exec_module(self, module: ModuleType) -> None:
-        today = import_module(_places()[module.__name__])
+        today = import_module(_present_names()[module.__name__])
         vars(today).setdefault("__getattr__", departed(module.__name__))
         sys.modules[module.__name__] = today
 
     def get_code(self, fullname: str) -> CodeType | None:
         """Needed by `python -m`."""
-        spec = find_spec(_places()[fullname])
+        spec = find_spec(_present_names()[fullname])
         loader = spec.loader if spec is not None else None
-        return loader.get_code(_places()[fullname]) if isinstance(loader, SourceFileLoader) else None
+        return loader.get_code(_present_names()[fullname]) if isinstance(loader, SourceFileLoader) else None
 
 
 class _Finder:
     @staticmethod
     def find_spec(fullname: str, path: object, target: ModuleType | None = None) -> ModuleSpec | None:
-        if fullname.partition(".")[0] not in ("smeg", "scenarios") or fullname not in _places():
+        if fullname not in _present_names():
             return None
-        spec = find_spec(_places()[fullname])
+        spec = find_spec(_present_names()[fullname])
         return ModuleSpec(fullname, _Loader(), origin=spec.origin if spec is not None else None)
 
 

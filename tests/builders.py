@@ -15,6 +15,7 @@ from ipaddress import IPv6Network
 from hypothesis import HealthCheck, settings
 
 from smeg.documents.addresses import mesh_id
+from smeg.documents.admin_documents import part_of, seal_confirmation, seal_lasting
 from smeg.documents.annexes import Annex, read_annex, seal_annex
 from smeg.documents.certificates import (
     EVERYWHERE,
@@ -32,12 +33,11 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, node_key, x25519_public
 from smeg.documents.records import OwnRecord, Record, seal_record
-from smeg.documents.removes import Eviction, Leave, Remove, cancelled_at, seal_evict, seal_leave
-from smeg.documents.rulings import part_of, seal_confirmation, seal_lasting
+from smeg.documents.removes import Eviction, Leave, Remove, cancellation_key, seal_evict, seal_leave
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.membership.admission import Admission
-from smeg.membership.intake import Taken
+from smeg.membership.intake import IntakeResult
 from smeg.membership.ledger import Ledger
 from smeg.model.members import Members
 from smeg.wire import END_TO_END_SINCE
@@ -277,7 +277,7 @@ class MadeMesh:
     def cancel(self, invite: Invite, users: Iterable[Node]) -> Document:
         """Ends an invite. The nodes in `users`, which joined with it, stay members."""
         keep, key = frozenset(node.key[:8] for node in users), invite.document.hash
-        end = seal_evict(self.id, cancelled_at(key), 1, self.admin, self.admin_seed, frozenset(), "", key)
+        end = seal_evict(self.id, cancellation_key(key), 1, self.admin, self.admin_seed, frozenset(), "", key)
         return seal_lasting(self.id, eviction_of(end), self.admin, self.admin_seed, keep, True)
 
     def _bare(self, label: str, serial: int) -> Node:
@@ -349,7 +349,7 @@ class Desk:
         self.replica, self.chain = self.ledger.replica, self.ledger.chain
         self.roster, self.intake = self.ledger.roster, self.ledger.intake
 
-    def take(self, documents: Iterable[bytes], wall: int = WALL) -> Taken:
+    def take(self, documents: Iterable[bytes], wall: int = WALL) -> IntakeResult:
         return self.ledger.take(documents, wall)
 
     def fork(self) -> Desk:
@@ -369,7 +369,7 @@ class Desk:
 
     def everything(self) -> list[bytes]:
         statements = [s.document.raw for node in self.replica for s in self.replica.statements(node)]
-        annexes = [annex.raw for node in self.replica for annex in self.replica.said(node)]
+        annexes = [annex.raw for node in self.replica for annex in self.replica.sorted_annexes(node)]
         return [*self.chain.documents(), *statements, *annexes]
 
 

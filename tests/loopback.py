@@ -48,7 +48,7 @@ class Refusal:
         return f"{self.code}: {self.message} ({self.hint})"
 
 
-def one_refusal(status: int, stdout: str, stderr: str) -> Refusal:
+def check_refusal(status: int, stdout: str, stderr: str) -> Refusal:
     """The error that a failed `smeg-cli --json` printed. The test fails if the message or the hint is missing, or if
     standard error says anything else."""
     assert status == 1, (status, stdout, stderr)
@@ -62,7 +62,7 @@ def one_refusal(status: int, stdout: str, stderr: str) -> Refusal:
     return said
 
 
-def one_complaint(status: int, stderr: str) -> tuple[str, str]:
+def check_start_error(status: int, stderr: str) -> tuple[str, str]:
     """The message and the hint of a daemon that did not start. They are its last lines, after its log."""
     assert status == 1, (status, stderr)
     assert TRACEBACK not in stderr
@@ -139,7 +139,7 @@ class Daemon:
             check=False,
         )
         assert done.stdout == ""
-        return one_complaint(done.returncode, done.stderr)
+        return check_start_error(done.returncode, done.stderr)
 
     def kill9(self) -> None:
         assert self.process is not None
@@ -179,7 +179,7 @@ class Daemon:
         return done.exit_code, done.stdout, done.stderr
 
     def refuses(self, *argv: str, input: str = "") -> Refusal:
-        return one_refusal(*self.cli(*argv, input=input))
+        return check_refusal(*self.cli(*argv, input=input))
 
     def does(self, *argv: str, input: str = "") -> dict[str, Any]:
         status, stdout, stderr = self.cli(*argv, input=input)
@@ -207,7 +207,7 @@ class Daemon:
         folder = self.state / "meshes"
         return {path.name for path in folder.iterdir()} if folder.exists() else set()
 
-    def is_whole(self, *meshes: str) -> bool:
+    def is_healthy_in(self, *meshes: str) -> bool:
         """Whether the daemon is healthy and in exactly these meshes, in memory and on disk, and no mesh is left half
         joined."""
         known = self.meshes()
@@ -220,7 +220,7 @@ class Daemon:
 
 
 @contextmanager
-def end_at_last() -> Iterator[Callable[..., Daemon]]:
+def daemon_factory() -> Iterator[Callable[..., Daemon]]:
     """Makes daemons, and kills them when the block ends, even after an exception. None may have logged a traceback."""
     made: list[Daemon] = []
 
@@ -262,7 +262,7 @@ def spellings(key: bytes) -> set[bytes]:
     return {key, *text, repr(key).encode()[2:-1]}
 
 
-def seen_of_process(pid: int) -> bytes:
+def arguments_and_environment(pid: int) -> bytes:
     """The arguments and the environment of a process and of its children. They must contain no secret."""
     seen = b""
     for name in ("cmdline", "environ"):
@@ -270,5 +270,5 @@ def seen_of_process(pid: int) -> bytes:
             seen += Path(f"/proc/{pid}/{name}").read_bytes()
     with suppress(OSError):
         for children in Path(f"/proc/{pid}/task").glob("*/children"):
-            seen += b"".join(seen_of_process(int(child)) for child in children.read_text().split())
+            seen += b"".join(arguments_and_environment(int(child)) for child in children.read_text().split())
     return seen

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from actors.address import Role
+from actors.address import ActorKind
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
@@ -34,7 +34,7 @@ class StandingMesh(World):
         return core
 
     def _actor(self, host: Host) -> Any:
-        return next(actor for actor in host.runtime.actors if actor.role is Role.MEMBERSHIP)
+        return next(actor for actor in host.runtime.actors if actor.role is ActorKind.MEMBERSHIP)
 
     def change_record(self, host: Host) -> None:
         """The host publishes a new record."""

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.clock import EARLIEST, check_clock
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
-from smeg.local.authority import Authority, found
+from smeg.local.authority import Authority, create_mesh
 from smeg.model.static_clients import revised
 from tests.builders import VERIFIER, WALL, secret
 
@@ -18,10 +18,10 @@ KEYS = (secret("identity"), secret("curve"), secret("wireguard"))
 
 def refused(wall: int) -> list[str]:
     """The error codes of three attempts at this time: to make a mesh, an invitation and a static client."""
-    stored = found("home", *KEYS, "smeg-home", 1, bytes, WALL)
+    stored = create_mesh("home", *KEYS, "smeg-home", 1, bytes, WALL)
     phone = {"name": "phone", "wireguard": wireguard_text(node_key(secret("phone")))}
     attempts = (
-        lambda: found("home", *KEYS, "smeg-home", 1, bytes, wall),
+        lambda: create_mesh("home", *KEYS, "smeg-home", 1, bytes, wall),
         lambda: Authority(stored, VERIFIER, bytes, lambda: wall).invite({}, ()),
         lambda: revised((), "add-static", phone, wall, WALL),
     )

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.wiring import BY_CHANNEL, LISTENERS
 
 ROOT = Path(__file__).parents[1]
@@ -76,7 +76,7 @@ def test_the_page_of_actors_says_who_hears_what_and_no_message_comes_from_nobody
     hears = {actor.partition(",")[0].strip().lower(): set(CODE.findall(heard)) for actor, heard, _ in rows}
     says = {message for *_, said in rows for message in CODE.findall(said)}
     assert says == {message.__name__ for message in LISTENERS} | {"Received"}
-    for role in set(Role) - {Role.CONTROL}:
+    for role in set(ActorKind) - {ActorKind.CONTROL}:
         expected = {message.__name__ for message, roles in LISTENERS.items() if role in roles}
         channels = {channel.name for channel, listener in BY_CHANNEL.items() if listener is role}
         expected |= channels | ({"Received"} if channels else set())

@@ -8,12 +8,12 @@ from actors.meshes import MeshEntry
 from smeg import messages as m
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
-from smeg.local.codes import Code, Offer
+from smeg.local.codes import ActiveCode, Code
 from smeg.local.settings import Keys, Origin
 from smeg.model.device import InterfaceSpec
 from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.stored import StoredMesh
-from smeg.paths.preshared_pairs import Pair, Question
+from smeg.paths.preshared_pairs import KeyRequest, Pair
 from smeg.requests import Command
 
 TEXT = "amber-fox"
@@ -31,12 +31,12 @@ STORED = StoredMesh("id", "home", b"", "smeg-home", 51820, KEY, (), root_seed=KE
         m.Reply(1, {"token": TEXT}),
         Command("join-mesh", {"token": TEXT}),
         Code(7, TEXT, parse_endpoint("192.0.2.1:51800")),
-        Offer(TEXT, TEXT.encode(), 1.0),
+        ActiveCode(TEXT, TEXT.encode(), 1.0),
         Keys(KEY, KEY),
         InterfaceSpec("smeg-home", KEY, 51820, 1420),
         KeptKey(KEY, "smeg-home", 51820, 0),
         PlannedKey(KEY, 0),
-        Pair(KEY, KEY, question=Question(None, 1, 1.0, KEY)),
+        Pair(KEY, KEY, pending=KeyRequest(None, 1, 1.0, KEY)),
     ],
     ids=lambda holder: type(holder).__name__,
 )

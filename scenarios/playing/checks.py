@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from itertools import groupby
 
 from scenarios.playing.chance import most_by_chance
-from scenarios.playing.choosing import HostChooser
-from scenarios.playing.stage import Stage, Way
-from scenarios.playing.truth import Truth
-from scenarios.playing.witnesses import Observations
+from scenarios.playing.host_chooser import HostChooser
+from scenarios.playing.observations import Observations
+from scenarios.playing.stage import PacketPath, Stage
+from scenarios.playing.truth import GroundTruth
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
@@ -31,7 +31,7 @@ Pair = tuple[str, str]
 @dataclass(slots=True)
 class Checks:
     script: Script
-    truth: Truth
+    truth: GroundTruth
     stage: Stage
     observations: Observations
     chooser: HostChooser
@@ -123,7 +123,7 @@ class Checks:
         """Describes what is wrong among hosts that can reach each other."""
         wrong: list[str] = []
         knows: set[object] = set()
-        silent = self.truth.should_be_silent(mesh, hosts[0])
+        silent = self.truth.expected_dead(mesh, hosts[0])
         either = self.truth.uncertain() - silent
         for host in hosts:
             seen = self.stage.seen(host, mesh)
@@ -180,7 +180,7 @@ class Checks:
         if isinstance(action, (a.Join, a.Leave, a.Evict)):
             new = isinstance(action, a.Join)
             return [one for one in subjects if self.stage.is_member(host, mesh, one) is not new and one != host]
-        seen, right = self.stage.seen(host, mesh), self.truth.should_be_silent(mesh, host)
+        seen, right = self.stage.seen(host, mesh), self.truth.expected_dead(mesh, host)
         if seen is None:
             return [host]
         about = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
@@ -331,7 +331,7 @@ class Checks:
         return _summary(wrong)
 
 
-def _lost(pair: Pair, way: Way) -> str:
+def _lost(pair: Pair, way: PacketPath) -> str:
     return f"{pair[0]} to {pair[1]}: {way.end}, by {' '.join(way.hosts)}"
 
 

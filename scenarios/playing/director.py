@@ -14,12 +14,12 @@ from itertools import count
 from typing import Any
 
 from scenarios.playing.checks import NOBODY, Checks
-from scenarios.playing.choosing import HostChooser
-from scenarios.playing.stage import Act, Stage
-from scenarios.playing.story import TimeSeries
-from scenarios.playing.truth import Truth
+from scenarios.playing.host_chooser import HostChooser
+from scenarios.playing.observations import Observations
+from scenarios.playing.stage import PlannedAct, Stage
+from scenarios.playing.time_series import TimeSeries
+from scenarios.playing.truth import GroundTruth
 from scenarios.playing.verdicts import Play, PlayedEvent, Verdict
-from scenarios.playing.witnesses import Observations
 from scenarios.script import actions as a
 from scenarios.script.expectations import OF_ALL_TIME
 from scenarios.script.model import Event, Expectation, Script, When
@@ -60,14 +60,14 @@ class Director:
         self._stage = stage
         self._report = tell
         self._patience = patience
-        self._truth = Truth(script, nodes, patience)
+        self._truth = GroundTruth(script, nodes, patience)
         self._observations = Observations(self._truth)
         chooser = HostChooser(script, self._truth, stage, seed)
         self._checks = Checks(script, self._truth, stage, self._observations, chooser, patience)
         self._series = TimeSeries(script, self._truth, stage)
         self._upcoming = deque(enumerate(script.timeline))
         """The events that have not happened yet, each with its index in the timeline."""
-        self._queue: list[tuple[float, int, Act, int]] = []
+        self._queue: list[tuple[float, int, PlannedAct, int]] = []
         self._order = count()
         self._newest: dict[tuple[type[a.Action], str], int] = {}
         """The last event of each kind of fault that ends by itself, by kind and host. The host is empty if the fault is
@@ -179,7 +179,7 @@ class Director:
             self._plan(at, act, index)
         self._run_due_acts()
 
-    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: Act) -> str:
+    def _obstacle(self, index: int, event: Event, hosts: tuple[str, ...], act: PlannedAct) -> str:
         """Why an event cannot be carried out. Empty if it can."""
         now, action = self._stage.now, event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
@@ -205,29 +205,29 @@ class Director:
             return ()
         return self._checks.chooser.hosts(Selection(chosen)) if chosen is not None else ()
 
-    def _act(self, action: a.Action, hosts: tuple[str, ...]) -> Act:
+    def _act(self, action: a.Action, hosts: tuple[str, ...]) -> PlannedAct:
         chooser = self._checks.chooser
         match action:
             case a.Partition(sides):
-                return Act(action, (), chooser.sides(sides))
+                return PlannedAct(action, (), chooser.sides(sides))
             case a.Traffic(_, to):
                 pairs = self._checks.pairs(hosts, chooser.hosts(to))
-                return Act(action, hosts, (tuple(one for one, _ in pairs), tuple(other for _, other in pairs)))
+                return PlannedAct(action, hosts, (tuple(one for one, _ in pairs), tuple(other for _, other in pairs)))
             case a.Block(_, to):
-                return Act(action, hosts, (chooser.hosts(to),))
+                return PlannedAct(action, hosts, (chooser.hosts(to),))
             case a.CopyState(_, of):
-                return Act(action, hosts, (chooser.hosts(of)[:1],))
+                return PlannedAct(action, hosts, (chooser.hosts(of)[:1],))
             case a.Restart():
-                return Act(a.Stop(action.hosts), hosts)
-        return Act(action, hosts)
+                return PlannedAct(a.Stop(action.hosts), hosts)
+        return PlannedAct(action, hosts)
 
-    def _plan(self, at: float, act: Act, event: int) -> None:
+    def _plan(self, at: float, act: PlannedAct, event: int) -> None:
         heapq.heappush(self._queue, (at, next(self._order), act, event))
         action = self._checks.acts[event]
-        after: list[tuple[float, Act]] = []
+        after: list[tuple[float, PlannedAct]] = []
         match action:
             case a.Restart(hosts, _, away) if isinstance(act.action, a.Stop):
-                after.append((at + away, Act(a.Start(hosts), act.hosts)))
+                after.append((at + away, PlannedAct(a.Start(hosts), act.hosts)))
             case a.Flap(_, lasts, down, up):
                 after += self._flapping(at, act, lasts, down, up)
             case _ if getattr(action, "lasts", 0.0) and not act.undo:
@@ -240,7 +240,9 @@ class Director:
         self._ends_at[event] = max([self._ends_at[event], at, *(when for when, _ in after)])
         self._last_at = max(self._last_at, self._ends_at[event])
 
-    def _flapping(self, at: float, act: Act, lasts: float, down: float, up: float) -> Iterator[tuple[float, Act]]:
+    def _flapping(
+        self, at: float, act: PlannedAct, lasts: float, down: float, up: float
+    ) -> Iterator[tuple[float, PlannedAct]]:
         """The link is down at first, and up at the end."""
         when, undo = at + down, True
         while when < at + lasts:
@@ -253,7 +255,7 @@ class Director:
             _, _, act, event = heapq.heappop(self._queue)
             self._do(act, event)
 
-    def _do(self, act: Act, event: int) -> None:
+    def _do(self, act: PlannedAct, event: int) -> None:
         self._quiet_since = self._stage.now
         if isinstance(act.action, REPLACED):
             kind, whole = type(act.action), ("",)

@@ -18,7 +18,7 @@ from smeg.errors import LocalError
 
 
 @dataclass(frozen=True, slots=True)
-class Act:
+class PlannedAct:
     """An action to be carried out now, and the hosts that were chosen for it."""
 
     action: Action
@@ -30,7 +30,7 @@ class Act:
     """Whether to end the action, because its time is over."""
 
 
-def original_of(act: Act) -> str:
+def original_of(act: PlannedAct) -> str:
     """The host of which others become a copy. Raises `LocalError` if there is none, or if it is one of these others."""
     (originals,) = act.sides
     if not originals:
@@ -40,14 +40,14 @@ def original_of(act: Act) -> str:
     return originals[0]
 
 
-def check_nats(act: Act, groups: Mapping[str, Group]) -> None:
+def check_nats(act: PlannedAct, groups: Mapping[str, Group]) -> None:
     """Raises `LocalError` if one of these hosts is not behind a NAT. `groups` has the group of each host."""
     found = [host for host in act.hosts if not groups[host].nat]
     if found:
         raise LocalError("no-nat", f"{', '.join(found)}: not behind a NAT", "say `nat: yes` of their group")
 
 
-def blocked(act: Act) -> frozenset[frozenset[str]]:
+def blocked(act: PlannedAct) -> frozenset[frozenset[str]]:
     """The pairs of hosts between which nothing gets through any more."""
     (others,) = act.sides
     return frozenset(frozenset((host, other)) for host in act.hosts for other in others if host != other)
@@ -84,7 +84,7 @@ def most_followed(views: Iterable[Seen | None]) -> tuple[str | None, int]:
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class PacketPath:
     """The path of a packet."""
 
     hosts: tuple[str, ...]
@@ -97,13 +97,13 @@ class Way:
 class Observer(Protocol):
     """Callbacks for events that polling would miss."""
 
-    def changed_mind(
+    def report_liveness(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
     ) -> None:
         """From now on, a daemon thinks the members `gone` dead, or their daemons down, and the members `back` alive. It
         prunes the members `pruned`."""
 
-    def went_around(self, path: tuple[str, ...]) -> None:
+    def report_loop(self, path: tuple[str, ...]) -> None:
         """A packet would go in a circle."""
 
     def noticed(self, host: str, what: str) -> None:
@@ -125,7 +125,7 @@ class Stage(Protocol):
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if a daemon fails by itself."""
 
-    def do(self, act: Act) -> None:
+    def do(self, act: PlannedAct) -> None:
         """Carry out an action. Raises `LocalError` if it is refused."""
 
     def close(self) -> None: ...
@@ -147,17 +147,17 @@ class Stage(Protocol):
     def relay(self, client: str) -> str | None:
         """The peer through which a client is reached, as the client itself sees it."""
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The paths of packets between these pairs of hosts, all at the same time. Hosts between the ends may be left
         out."""
 
-    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The same with all hosts that relay the packets."""
 
     def path(self, sender: str, to: str) -> str:
         """How `sender` reaches `to`, as its daemon shows it to people: `direct`, `relay`, `tcp` or `none`."""
 
-    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         """The paths of packets to a network behind a member, as far as this world has hosts. A packet has arrived if
         the last host sends it out of this world."""
 

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from scenarios.playing.stage import Act
+from scenarios.playing.stage import PlannedAct
 from scenarios.script import actions as a
 
 Pair = tuple[str, str]
@@ -44,7 +44,7 @@ class Traffic:
         self._of_event: dict[int, int] = {}
         self._count = 0
 
-    def do(self, act: Act, action: a.Traffic) -> None:
+    def do(self, act: PlannedAct, action: a.Traffic) -> None:
         """Begin or end the traffic of an event."""
         if act.undo:
             self.end(self._of_event.pop(id(action), 0))

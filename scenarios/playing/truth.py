@@ -9,7 +9,7 @@ from __future__ import annotations
 from enum import Enum
 from math import inf
 
-from scenarios.playing.stage import Act, original_of
+from scenarios.playing.stage import PlannedAct, original_of
 from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
 
@@ -21,27 +21,27 @@ WAKE_GRACE = 10.0
 """seconds after a pause for which its own view does not count."""
 
 
-class Standing(Enum):
+class HostState(Enum):
     UP = "up"
     PAUSED = "paused"
     DOWN = "daemon down"
     OFF = "off"
 
 
-_ENDED = frozenset({Standing.DOWN, Standing.OFF})
-_ALIVE = frozenset({Standing.UP, Standing.PAUSED})
-_TRANSITIONS: dict[type[a.Action], tuple[frozenset[Standing], Standing]] = {
-    a.Start: (_ENDED, Standing.UP),
-    a.Resume: (frozenset({Standing.PAUSED}), Standing.UP),
-    a.Stop: (frozenset({Standing.UP}), Standing.DOWN),
-    a.Kill: (_ALIVE, Standing.DOWN),
-    a.PowerOff: (_ALIVE | _ENDED, Standing.OFF),
-    a.Pause: (frozenset({Standing.UP}), Standing.PAUSED),
+_ENDED = frozenset({HostState.DOWN, HostState.OFF})
+_ALIVE = frozenset({HostState.UP, HostState.PAUSED})
+_TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
+    a.Start: (_ENDED, HostState.UP),
+    a.Resume: (frozenset({HostState.PAUSED}), HostState.UP),
+    a.Stop: (frozenset({HostState.UP}), HostState.DOWN),
+    a.Kill: (_ALIVE, HostState.DOWN),
+    a.PowerOff: (_ALIVE | _ENDED, HostState.OFF),
+    a.Pause: (frozenset({HostState.UP}), HostState.PAUSED),
 }
 """For each action: the states in which it affects a host, and the state that follows."""
 
 
-class Truth:
+class GroundTruth:
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
         """`patience` stretches the times for which others may still be wrong."""
         self._settles, self._wake_grace = SETTLES * patience, WAKE_GRACE * patience
@@ -53,9 +53,9 @@ class Truth:
         """The meshes that each bridge connects, by host."""
         self._mesh = script.mesh
         self.members: dict[str, set[str]] = {mesh: set() for mesh in script.meshes}
-        self.standing: dict[str, Standing] = {}
+        self.host_states: dict[str, HostState] = {}
         for name, group in script.names(nodes):
-            self.standing[name] = Standing.OFF if group.begins is Begins.OFF else Standing.UP
+            self.host_states[name] = HostState.OFF if group.begins is Begins.OFF else HostState.UP
             for mesh in script.meshes_of(group):
                 self.members[mesh].add(name)
             if group.name in script.bridges:
@@ -88,7 +88,7 @@ class Truth:
 
     # Events.
 
-    def note(self, act: Act, now: float) -> None:
+    def note(self, act: PlannedAct, now: float) -> None:
         """Take in an action that was carried out."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
@@ -131,29 +131,29 @@ class Truth:
 
     def _apply_to_host(self, host: str, verb: type[a.Action], now: float) -> None:
         before, after = _TRANSITIONS[verb]
-        if self.standing[host] is Standing.PAUSED and verb is a.Stop:
+        if self.host_states[host] is HostState.PAUSED and verb is a.Stop:
             self._pending_stops.setdefault(host, False)
         elif host in self._pending_stops and verb is a.Start:
             self._pending_stops[host] = True
-        elif self.standing[host] in before:
+        elif self.host_states[host] in before:
             again = self._pending_stops.pop(host, None)
             if again is None or verb is not a.Resume:
                 self._set_state(host, after, now)
                 return
-            self._set_state(host, Standing.DOWN, now)
+            self._set_state(host, HostState.DOWN, now)
             if again:
-                self._set_state(host, Standing.UP, now)
+                self._set_state(host, HostState.UP, now)
 
-    def _set_state(self, host: str, standing: Standing, now: float) -> None:
-        before = self.standing[host]
+    def _set_state(self, host: str, state: HostState, now: float) -> None:
+        before = self.host_states[host]
         if host in self.copies and before in _ALIVE:
             # Nobody knows which of the two was reached until now.
             self._returned[self.copies[host]] = self._began[self.copies[host]] = now
-        if standing is Standing.UP and before is not Standing.UP:
+        if state is HostState.UP and before is not HostState.UP:
             self._returned[host] = now
             # A host that was paused has to notice this, and must not think others dead because of it.
-            (self._woke if before is Standing.PAUSED else self._began)[host] = now
-        self.standing[host] = standing
+            (self._woke if before is HostState.PAUSED else self._began)[host] = now
+        self.host_states[host] = state
 
     def _jump(self, hosts: tuple[str, ...], seconds: float, now: float) -> None:
         for host in hosts:
@@ -181,7 +181,7 @@ class Truth:
     # The present state.
 
     def running(self, host: str) -> bool:
-        return self.standing[host] is Standing.UP
+        return self.host_states[host] is HostState.UP
 
     def settled(self, host: str, now: float) -> bool:
         """Whether a host has not come back in the last few seconds."""
@@ -197,7 +197,7 @@ class Truth:
     def doubled(self, host: str) -> bool:
         """Whether a daemon with a copy of this host's state runs elsewhere. Then messages for one may reach the
         other."""
-        return any(one == host and self.standing[copy] in _ALIVE for copy, one in self.copies.items())
+        return any(one == host and self.host_states[copy] in _ALIVE for copy, one in self.copies.items())
 
     def is_cut_off(self, host: str) -> bool:
         """Whether the link of a host is cut, at least in one direction. Then its view need not be right."""
@@ -224,7 +224,7 @@ class Truth:
         """Whether the two are on the same side of a partition, or there is none."""
         return not self.sides or self.sides.get(one, -1) == self.sides.get(other, -1)
 
-    def should_be_silent(self, mesh: str, host: str) -> frozenset[str]:
+    def expected_dead(self, mesh: str, host: str) -> frozenset[str]:
         """The members that a host should think dead once the mesh has settled."""
         return self._silent(mesh, self.sides.get(host, -1)) - {host}
 
@@ -235,12 +235,12 @@ class Truth:
             if not self.heard(other) or (self.sides and self.sides.get(other, -1) != side)
         )
 
-    def may_be_thought_dead(self, subject: str, by: str, now: float) -> bool:
+    def may_seem_dead(self, subject: str, by: str, now: float) -> bool:
         """Whether the host `by` may think `subject` dead: because it is true, or because something has changed too
         recently."""
-        if self.standing[subject] is not Standing.UP or not self.together(subject, by):
+        if self.host_states[subject] is not HostState.UP or not self.together(subject, by):
             return True
-        if self.standing[by] is not Standing.UP or self.is_cut_off(subject) or self.is_cut_off(by):
+        if self.host_states[by] is not HostState.UP or self.is_cut_off(subject) or self.is_cut_off(by):
             return True
         if self.doubled(subject) or self.doubled(by):
             return True

@@ -6,10 +6,10 @@ from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
-from scenarios.playing.stage import Act, blocked, check_nats, original_of
+from scenarios.playing.stage import PlannedAct, blocked, check_nats, original_of
 from scenarios.playing.traffic import Traffic
 from scenarios.real.consoles import Answer
-from scenarios.real.players import RealHost
+from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
 from scenarios.real.views import Views
 from scenarios.script import actions as a
@@ -43,7 +43,7 @@ class RealActions:
         self._clocks: dict[str, float] = {}
         """By host: the seconds by which its wall clock is ahead."""
 
-    def do(self, act: Act) -> None:
+    def do(self, act: PlannedAct) -> None:
         """Carry out an action. Raises `LocalError` if it is refused at once. A later refusal is reported to the
         observer."""
         links, action = self._stage.underlay.links, act.action
@@ -176,7 +176,7 @@ class RealActions:
         for role in roles:
             self._ask(founder, "invite", partial(made, role), mesh=called, uses=uses, role=role, expires=round(expires))
 
-    def _join(self, act: Act, action: a.Join) -> None:
+    def _join(self, act: PlannedAct, action: a.Join) -> None:
         def join(tokens: dict[str, str]) -> None:
             for name in act.hosts:
                 host = self._stage.hosts[name]

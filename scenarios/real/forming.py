@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from scenarios.real.consoles import Answer
-from scenarios.real.players import RealHost
+from scenarios.real.real_host import RealHost
 from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from scenarios.playing.stage import Way
+from scenarios.playing.stage import PacketPath
 from scenarios.real.echoes import HOPS, Ended, Outcome
-from scenarios.real.players import RealHost
 from scenarios.real.reactor import Reactor
+from scenarios.real.real_host import RealHost
 
 MOST_HOPS = 12
 TRIES = 2
@@ -88,7 +88,7 @@ class RealPackets:
         assert pinger is not None, "the stage is set up"
         pinger.send(address, hops, ended)
 
-    def deliver(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def deliver(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """Send one packet between each of these pairs, all at the same time. Returns whether they were answered."""
         found: dict[int, Outcome] = {}
         for number, (sender, to) in enumerate(pairs):
@@ -96,16 +96,16 @@ class RealPackets:
         self._reactor.run(self.patience, lambda: len(found) == len(pairs))
         return [self._way(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
 
-    def _way(self, sender: str, to: str, outcome: Outcome | None) -> Way:
+    def _way(self, sender: str, to: str, outcome: Outcome | None) -> PacketPath:
         if outcome is None:
-            return Way((sender,), False, "no answer")
+            return PacketPath((sender,), False, "no answer")
         if outcome.what == "reply":
-            return Way((sender, to), True, ANSWERS["reply"])
+            return PacketPath((sender, to), True, ANSWERS["reply"])
         if outcome.what == "failed":
-            return Way((sender,), False, outcome.who)
-        return Way((sender, *self._named([outcome.who])), False, ANSWERS[outcome.what])
+            return PacketPath((sender,), False, outcome.who)
+        return PacketPath((sender, *self._named([outcome.who])), False, ANSWERS[outcome.what])
 
-    def trace(self, wanted: Sequence[tuple[str, str]]) -> list[Way]:
+    def trace(self, wanted: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The whole paths from hosts to addresses, all found at the same time."""
         before = {name: host.ended_by_hop_limit() for name, host in self._hosts.items()}
         traces = [_Trace(partial(self._echo, sender, address)) for sender, address in wanted]
@@ -122,18 +122,18 @@ class RealPackets:
             self._ended[name] = self._ended.get(name, 0) + min(meant, host.ended_by_hop_limit() - before[name])
         return [self._traced(sender, trace) for (sender, _), trace in zip(wanted, traces, strict=True)]
 
-    def _traced(self, sender: str, trace: _Trace) -> Way:
+    def _traced(self, sender: str, trace: _Trace) -> PacketPath:
         # A host that cannot send a packet on may have answered for the previous hop, too.
         names = tuple(dict.fromkeys([sender, *self._named(trace.passed)]))
         match trace.last:
             case None if len(trace.passed) == MOST_HOPS:
-                return Way(names, False, "it reaches no end")
+                return PacketPath(names, False, "it reaches no end")
             case None:
-                return Way(names, False, f"no answer from hop {len(trace.passed) + 1}")
+                return PacketPath(names, False, f"no answer from hop {len(trace.passed) + 1}")
             case Outcome("failed", why):
-                return Way(names, False, why)
+                return PacketPath(names, False, why)
             case Outcome(what):
-                return Way(names, what == "reply", ANSWERS[what])
+                return PacketPath(names, what == "reply", ANSWERS[what])
 
     def _named(self, addresses: Sequence[str]) -> list[str]:
         names = {address: name for (name, _), address in self.addresses.items()}

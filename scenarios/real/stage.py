@@ -13,7 +13,7 @@ from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
 from pathlib import Path
 
-from scenarios.playing.stage import Act, Limit, Observer, Seen, Way
+from scenarios.playing.stage import Limit, Observer, PacketPath, PlannedAct, Seen
 from scenarios.playing.traffic import Traffic
 from scenarios.real.abilities import Abilities
 from scenarios.real.actions import RealActions
@@ -22,8 +22,8 @@ from scenarios.real.hosts import World
 from scenarios.real.limits import limits, moves_peers, needs_slow_links
 from scenarios.real.nat import Nat
 from scenarios.real.packets import RealPackets
-from scenarios.real.players import RealHost
 from scenarios.real.reactor import Reactor
+from scenarios.real.real_host import RealHost
 from scenarios.real.underlay import Underlay
 from scenarios.real.views import Views
 from scenarios.script import actions as a
@@ -183,7 +183,7 @@ class RealStage:
         self._check_daemons()
         if self._observer is not None and self.now >= 0:
             for host in self.packets.hosts_with_loops():
-                self._observer.went_around((host, "somewhere", host))
+                self._observer.report_loop((host, "somewhere", host))
 
     def _check_daemons(self) -> None:
         for host in self.hosts.values():
@@ -191,7 +191,7 @@ class RealStage:
                 last = " ".join(host.log().strip().splitlines()[-LINES:])
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
-    def do(self, act: Act) -> None:
+    def do(self, act: PlannedAct) -> None:
         self._actions.do(act)
 
     def notice(self, host: str, what: str) -> None:
@@ -264,11 +264,11 @@ class RealStage:
                 for name, row in view.rows.items():
                     self.packets.addresses[name, mesh] = row["address"]
 
-    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         self._update_addresses()
         return self.packets.trace([(sender, self.packets.address(sender, to)) for sender, to in pairs])
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         self._update_addresses()
         return self.packets.deliver(pairs)
 
@@ -276,7 +276,7 @@ class RealStage:
         rows = (view.rows[to] for view in self.views[sender].by_mesh.values() if to in view.rows)
         return next((str(row["path"]) for row in rows), "none")
 
-    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         self._update_addresses()
         target = str(INTERNET_ADDRESS if INTERNET_ADDRESS in prefix else next(iter(prefix.hosts())))
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.

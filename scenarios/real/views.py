@@ -15,8 +15,8 @@ from typing import Any
 
 from scenarios.playing.stage import Observer, Seen
 from scenarios.real.consoles import SILENT, Answer
-from scenarios.real.players import RealHost
 from scenarios.real.reactor import Reactor
+from scenarios.real.real_host import RealHost
 from smeg.errors import Problem
 
 POLL_INTERVAL = 0.5
@@ -123,10 +123,10 @@ class Views:
             case "pruned" | "daemon-down":
                 gone = () if name in silent else (name,)
                 silent.add(name)
-                self._observer.changed_mind(self._host.name, mesh, gone, (), (name,) if kind == "pruned" else ())
+                self._observer.report_liveness(self._host.name, mesh, gone, (), (name,) if kind == "pruned" else ())
             case "back":
                 silent.discard(name)
-                self._observer.changed_mind(self._host.name, mesh, (), (name,), ())
+                self._observer.report_liveness(self._host.name, mesh, (), (name,), ())
             case "problem":
                 self._observer.noticed(self._host.name, code)
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from math import ceil, floor
 
+from scenarios.reports.liveness_raster import delays
 from scenarios.reports.markup import number, seconds, tag, volume, words
-from scenarios.reports.minds import delays
 from scenarios.reports.run import MeshSample, RunData
 from scenarios.reports.strips import LEFT, LONG, steps, strip, x_of
 

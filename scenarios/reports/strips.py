@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from math import floor, log10
 
-from scenarios.reports import minds as minds
+from scenarios.reports import liveness_raster
 from scenarios.reports.markup import Colour, picture, seconds, tag, words
 from scenarios.reports.run import EventSpan, RunData
 
@@ -140,10 +140,10 @@ def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, t
 
 
 def knowledge(run: RunData) -> str:
-    seen = minds.raster(run)
+    seen = liveness_raster.raster(run)
     if not seen.rows:
         return ""
-    least = 14.0 if len(seen.rows) <= minds.MOST_NAMED else 1.0
+    least = 14.0 if len(seen.rows) <= liveness_raster.MOST_NAMED else 1.0
     high = max(least, min(18.0, 420 / len(seen.rows)))
     height = high * len(seen.rows)
     images = "".join(
@@ -183,4 +183,4 @@ def _groups(run: RunData, rows: Sequence[Iterable[str]], high: float) -> str:
 
 
 def quiet_hosts(run: RunData) -> int:
-    return minds.raster(run, 240).quiet
+    return liveness_raster.raster(run, 240).quiet

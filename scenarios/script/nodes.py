@@ -34,7 +34,7 @@ class NodeReading(YamlReader):
         entries = self._entries(node, place, expected or f"a mapping of some of {', '.join(known)}")
         for name in [name for name in entries if name not in known]:
             line, _ = entries.pop(name)
-            self.wrong(line, f"{place}.{plain(name)}", "is not known", self._did_you_mean(name, known))
+            self.add_mistake(line, f"{place}.{plain(name)}", "is not known", self._did_you_mean(name, known))
         return entries
 
     def _did_you_mean(self, name: str, known: Collection[str]) -> str:
@@ -44,10 +44,10 @@ class NodeReading(YamlReader):
 
     def _items(self, node: Node, place: str, most: int) -> Iterator[Node]:
         if not isinstance(node, SequenceNode):
-            self.wrong(line_of(node), place, f"is {shape(node)}", "a list: one `- …` a line")
+            self.add_mistake(line_of(node), place, f"is {shape(node)}", "a list: one `- …` a line")
             return
         if len(node.value) > most:
-            self.wrong(line_of(node), place, f"has {len(node.value)} entries", f"at most {most}")
+            self.add_mistake(line_of(node), place, f"has {len(node.value)} entries", f"at most {most}")
             return
         yield from node.value
 
@@ -98,11 +98,11 @@ class NodeReading(YamlReader):
                     arguments.update((spec.field, value) for value in said)
         elif not (isinstance(node, ScalarNode) and node.value in ("", "~", "null")):
             if not table:
-                self.wrong(line_of(node), place, f"has {shape(node)} after it", "nothing")
+                self.add_mistake(line_of(node), place, f"has {shape(node)} after it", "nothing")
             arguments.update((spec.field, value) for spec in table[:1] for value in self._spec(spec, node, place))
         missing = [spec for spec in table if spec.required and spec.field not in arguments]
         if missing and len(self.mistakes) == before:
             spec = missing[0]
-            self.wrong(line, place, f"does not say {spec.key}", spec.kind.expected)
+            self.add_mistake(line, place, f"does not say {spec.key}", spec.kind.expected)
         self.read = arguments
         return of(**arguments) if len(self.mistakes) == before else None

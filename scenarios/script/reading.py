@@ -51,7 +51,7 @@ class Reading(NodeReading):
         if root is not None:
             self._script(root, name)
         elif not self.mistakes:
-            self.wrong(1, "file", "is empty", "a mapping with at least hosts and timeline or expect")
+            self.add_mistake(1, "file", "is empty", "a mapping with at least hosts and timeline or expect")
 
     def _script(self, root: MappingNode, name: str) -> None:
         entries = self._known(root, "file", TOP)
@@ -77,14 +77,14 @@ class Reading(NodeReading):
             script = replace(script, nodes=script.fixed)
         if not SMALLEST <= script.nodes <= LARGEST:
             line = entries["nodes"][0] if "nodes" in entries else 1
-            self.wrong(line, "nodes", f"is {script.nodes}", f"{SMALLEST} to {LARGEST}")
+            self.add_mistake(line, "nodes", f"is {script.nodes}", f"{SMALLEST} to {LARGEST}")
         for group in groups:
             self._group_makes_sense(group)
         where = {
             **{f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()},
             **{f"bridges.{group}": line for group, (line, _) in bridges.items()},
         }
-        findings = MistakeLog(where, self.wrong, self._did_you_mean)
+        findings = MistakeLog(where, self.add_mistake, self._did_you_mean)
         if groups:
             check(script, findings)
         self.script = script
@@ -94,11 +94,11 @@ class Reading(NodeReading):
     def _hosts(self, entry: tuple[int, Node] | None) -> tuple[Group, ...]:
         groups: list[Group] = []
         if entry is None:
-            self.wrong(1, "hosts", "is missing", "groups of hosts, like `hosts: {peers: {count: rest}}`")
+            self.add_mistake(1, "hosts", "is missing", "groups of hosts, like `hosts: {peers: {count: rest}}`")
             return ()
         entries = self._entries(entry[1], "hosts", "a mapping: a group's name, then its keys")
         if len(entries) > MAX_GROUPS:
-            self.wrong(entry[0], "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
+            self.add_mistake(entry[0], "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
             return ()
         for name, (line, node) in entries.items():
             place = f"hosts.{plain(name)}"
@@ -108,27 +108,29 @@ class Reading(NodeReading):
                 group = self._build(made, GROUP, node, place, line)
                 groups.append(group or made(**{"count": REST, **self.read}))
         if not groups and not self.mistakes:
-            self.wrong(entry[0], "hosts", "has no group", "at least one")
+            self.add_mistake(entry[0], "hosts", "has no group", "at least one")
         return tuple(groups)
 
     def _label(self, name: str, line: int, place: str) -> Iterator[str]:
         try:
             yield str(LABEL.read(name))
         except ValueError as error:
-            self.wrong(line, place, str(error), LABEL.expected)
+            self.add_mistake(line, place, str(error), LABEL.expected)
 
     def _group_makes_sense(self, group: Group) -> None:
         line, place = group.line, f"hosts.{group.name}"
         if group.nat and group.role == "peer":
-            self.wrong(line, place, "is a peer behind a NAT", "role: client, because others cannot connect to it")
+            self.add_mistake(line, place, "is a peer behind a NAT", "role: client, because others cannot connect to it")
         if group.firewall and group.role == "peer":
-            self.wrong(line, place, "is a peer behind a firewall", "role: client, because others cannot connect to it")
+            self.add_mistake(
+                line, place, "is a peer behind a firewall", "role: client, because others cannot connect to it"
+            )
         if not group.nat and (group.ports != "kept" or group.lan != "own"):
-            self.wrong(line, place, "describes its NAT but has none", "nat: yes")
+            self.add_mistake(line, place, "describes its NAT but has none", "nat: yes")
         if group.nat and group.families == "ipv6":
-            self.wrong(line, place, "is behind a NAT and has no IPv4", "families: ipv4")
+            self.add_mistake(line, place, "is behind a NAT and has no IPv4", "families: ipv4")
         if group.count == 0:
-            self.wrong(line, place, "has no hosts", "a count of at least 1")
+            self.add_mistake(line, place, "has no hosts", "a count of at least 1")
 
     def _lists(
         self, entry: tuple[int, Node] | None, place: str, what: str, most: int
@@ -139,9 +141,9 @@ class Reading(NodeReading):
             return found
         entries = self._entries(entry[1], place, f"a mapping: {what}, then a list of names")
         if place == "meshes" and isinstance(entry[1], MappingNode) and not entry[1].value:
-            self.wrong(entry[0], place, "has no mesh", "at least one, or nothing of `meshes`")
+            self.add_mistake(entry[0], place, "has no mesh", "at least one, or nothing of `meshes`")
         if len(entries) > most:
-            self.wrong(entry[0], place, f"has {len(entries)} entries", f"at most {most}")
+            self.add_mistake(entry[0], place, f"has {len(entries)} entries", f"at most {most}")
             return found
         for name, (line, node) in entries.items():
             for label in self._label(name, line, f"{place}.{plain(name)}"):
@@ -154,7 +156,7 @@ class Reading(NodeReading):
         for key, (line, node) in entries.items():
             for value in self._read(node, f"settings.{key}", DURATION):
                 if not 0.1 <= value <= 3600:
-                    self.wrong(line, f"settings.{key}", f"is {value:g} s", "0.1 s to 1 h")
+                    self.add_mistake(line, f"settings.{key}", f"is {value:g} s", "0.1 s to 1 h")
                 found[key] = value
         return found
 
@@ -172,17 +174,17 @@ class Reading(NodeReading):
             action = self._build(VERBS[verb], specs(VERBS[verb]), said_node, verb, at)
         elif found or len(self.mistakes) == before:
             said = " and ".join(verb for verb, _, _ in found) if found else "no verb"
-            self.wrong(line, "timeline", f"has {said} in one entry", f"one of {', '.join(VERBS)}")
+            self.add_mistake(line, "timeline", f"has {said} in one entry", f"one of {', '.join(VERBS)}")
         after = self._check(entries["after"], "after") if "after" in entries else None
         when = self._seconds(entries, "at", 0.0) if "at" in entries else None
         wait = self._seconds(entries, "wait", 0.0)
         if when is not None and ("after" in entries or "wait" in entries):
             place = verb or "timeline"
-            self.wrong(line, place, "has `at` and `after` or `wait`", "a time, or something that it waits for")
+            self.add_mistake(line, place, "has `at` and `after` or `wait`", "a time, or something that it waits for")
         label = str(self._one(entries, "as", LABEL, ""))
         if label in self._named:
             said = f"is used twice, first in line {self._named[label]}"
-            self.wrong(entries["as"][0], f"as {label}", said, "another name for each event")
+            self.add_mistake(entries["as"][0], f"as {label}", said, "another name for each event")
         elif label:
             self._named[label] = entries["as"][0]
         if action is None:
@@ -196,7 +198,9 @@ class Reading(NodeReading):
         line, node = entry
         if isinstance(node, ScalarNode):
             if node.value not in CHECKS:
-                self.wrong(line, place, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS))
+                self.add_mistake(
+                    line, place, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS)
+                )
                 return None
             return self._build(CHECKS[node.value], specs(CHECKS[node.value]), ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
@@ -205,7 +209,7 @@ class Reading(NodeReading):
         if len(found) != 1:
             if found or len(self.mistakes) == before:
                 said = " and ".join(found) if found else "no check"
-                self.wrong(line, place, f"has {said} in one entry", f"one of {', '.join(CHECKS)}")
+                self.add_mistake(line, place, f"has {said} in one entry", f"one of {', '.join(CHECKS)}")
             return None
         (word,) = found
         return self._build(CHECKS[word], specs(CHECKS[word]), entries[word][1], word, entries[word][0])
@@ -228,7 +232,7 @@ class Reading(NodeReading):
         within = self._seconds(entries, "within", 0.0) if about else Seconds(0.0)
         after = str(self._one(entries, "after", LABEL, "")) if about else ""
         if about and "within" not in entries and made is not None:
-            self.wrong(line, when.value, "has no `within`", f"{ABOUT_EVENTUALLY['within']}, like `within: 5 s`")
+            self.add_mistake(line, when.value, "has no `within`", f"{ABOUT_EVENTUALLY['within']}, like `within: 5 s`")
         if made is not None:
             yield Expectation(line, when, made, _text(node), within, after)
 

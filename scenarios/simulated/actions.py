@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Protocol
 
-from scenarios.playing.stage import Act, blocked, check_nats, original_of
+from scenarios.playing.stage import PlannedAct, blocked, check_nats, original_of
 from scenarios.playing.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script.actions import RULES
@@ -15,7 +15,7 @@ from scenarios.script.model import Group
 from scenarios.simulated.internet import Internet
 from scenarios.simulated.network import Link
 from scenarios.simulated.packets import Packets
-from scenarios.simulated.players import Answered, Player
+from scenarios.simulated.simulated_host import Answered, SimulatedHost
 from scenarios.simulated.simulation import World
 from scenarios.simulated.tracing import Tracer
 from scenarios.simulated.tunnels import Tunnels
@@ -29,13 +29,13 @@ class StageParts(Protocol):
     """The parts of the stage that the verbs need."""
 
     groups: dict[str, Group]
-    players: dict[str, Player]
+    players: dict[str, SimulatedHost]
     packets: Packets
     tracer: Tracer
     tunnels: Tunnels | WireGuard
     internet: Internet | None
     ids: dict[str, str]
-    founders: dict[str, Player]
+    founders: dict[str, SimulatedHost]
 
     @property
     def world(self) -> World: ...
@@ -43,7 +43,7 @@ class StageParts(Protocol):
     @property
     def now(self) -> float: ...
 
-    def noticed(self, player: Player, what: str) -> None: ...
+    def noticed(self, player: SimulatedHost, what: str) -> None: ...
 
     def add_to_trace(self, *words: str) -> None: ...
 
@@ -58,7 +58,7 @@ class SimulatedActions:
             self._exchange, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: stage.now
         )
 
-    def do(self, act: Act) -> None:
+    def do(self, act: PlannedAct) -> None:
         """Carry out an action. Raises `LocalError` if it is refused at once. A later refusal is reported to the
         observer."""
         self._stage.add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
@@ -115,7 +115,7 @@ class SimulatedActions:
                 for name in act.hosts:
                     self._do_to(self._stage.players[name], action, act.undo)
 
-    def _do_to(self, player: Player, action: a.Action, undo: bool) -> None:
+    def _do_to(self, player: SimulatedHost, action: a.Action, undo: bool) -> None:
         match action:
             case a.Start():
                 player.begin()
@@ -161,14 +161,14 @@ class SimulatedActions:
             case _:
                 raise AssertionError(f"{action} is done to hosts")
 
-    def _move(self, player: Player, action: a.Roam | a.NatRebind) -> None:
+    def _move(self, player: SimulatedHost, action: a.Roam | a.NatRebind) -> None:
         if isinstance(action, a.Roam) and player.arguments["role"] == "peer":
             player.move()
         else:
             self._world.network.forget(player.station)
         self._stage.tunnels.moved(player.name)
 
-    def set_link(self, player: Player, **troubles: float) -> None:
+    def set_link(self, player: SimulatedHost, **troubles: float) -> None:
         """Set these properties of a link. The others stay as they are."""
         link = player.station.link or Link()
         for name, value in troubles.items():
@@ -181,10 +181,10 @@ class SimulatedActions:
     def _mesh(self, name: str) -> str:
         return self._stage.ids[name or next(iter(self._stage.ids))]
 
-    def _founder(self, mesh: str) -> Player:
+    def _founder(self, mesh: str) -> SimulatedHost:
         return self._stage.founders[mesh or next(iter(self._stage.founders))]
 
-    def _answer(self, player: Player) -> Answered:
+    def _answer(self, player: SimulatedHost) -> Answered:
         def answered(reply: m.Reply) -> None:
             if reply.problem is not None:
                 self._stage.noticed(player, reply.problem.code)
@@ -201,7 +201,7 @@ class SimulatedActions:
 
         founder.request(answered, "invite", mesh=self._mesh(mesh), **arguments)
 
-    def _join(self, act: Act, action: a.Join) -> None:
+    def _join(self, act: PlannedAct, action: a.Join) -> None:
         join = partial(self._join_by, act.hosts)
         if not self._invitations.use(self._mesh(action.mesh), join):
             self._invite(action.mesh, len(act.hosts), a.AN_HOUR, lambda token: join(token) if token else None)
@@ -214,7 +214,7 @@ class SimulatedActions:
             except LocalError as error:
                 self._stage.noticed(player, error.problem.code)
 
-    def _evict(self, act: Act, action: a.Evict) -> None:
+    def _evict(self, act: PlannedAct, action: a.Evict) -> None:
         founder, called = self._founder(action.mesh), self._mesh(action.mesh)
         for name in act.hosts:
             self._stage.players[name].has_documents = False

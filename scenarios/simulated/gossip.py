@@ -6,11 +6,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from random import Random
 
-from actors.address import Address, Role
+from actors.address import ActorKind, Address
 from actors.base import Actor
 from actors.runtime import Runtime
+from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from scenarios.simulated.network import Network, State, Station
-from scenarios.simulated.papers import GOSSIP_PORT
 from scenarios.simulated.tcp_lines import Line
 from smeg import messages as m
 from smeg.core import Message
@@ -65,7 +65,7 @@ class LinesChanged:
 
 
 class SimulatedGossip(Actor):
-    role = Role.GOSSIP
+    role = ActorKind.GOSSIP
 
     def __init__(
         self,

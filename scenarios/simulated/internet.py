@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
-from actors.device_relay import WireGuardPort
+from actors.device_port import WireGuardPort
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.device.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
@@ -222,20 +222,20 @@ class InternetUnderlay(LiteralUnderlay):
         known = [each for each in endpoints if each.host not in site.addresses]
         return tuple(sorted(known, key=lambda each: (each.host not in near, site.address(each.host) is None)))
 
-    def own_places(self, port: int) -> tuple[Endpoint, ...]:
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
-    def knock(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
+    def send_from_other_port(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
         for place in places:
             self._answers += self._internet.answers(self._site.name, KNOCKS_FROM, packet, place)
 
-    def beside(self, port: int) -> WireGuardPort:
+    def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._internet)
 
-    def answers(self) -> list[tuple[Endpoint, bytes]]:
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         found, self._answers = self._answers, []
         return found
 
-    def talked(self, interface: str) -> frozenset[IPv6Address]:
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         found, self._site.talked = frozenset(self._site.talked), set()
         return found

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from actors.virtual import WALL_START
-from scenarios.simulated.papers import GOSSIP_PORT, WIREGUARD_PORT, Papers
+from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, Papers
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint

@@ -11,8 +11,8 @@ from typing import Any
 
 from actors.address import Address
 from actors.base import Actor
-from actors.cast import Cast, Settings
 from actors.device import DeviceActor
+from actors.environment import ActorEnvironment, Settings
 from actors.node import Node
 from actors.routing_table import RoutingTableActor
 from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
@@ -69,9 +69,9 @@ class Host:
         self._node = self._runtime.start(node)
         node.open()
 
-    def _cast(self, settings: Mapping[str, Any]) -> Cast:
+    def _cast(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
-        return Cast(
+        return ActorEnvironment(
             Settings(self.called, **settings),
             lambda: self.disk,
             self._gossip,
@@ -104,7 +104,7 @@ class Host:
         if isinstance(message, m.Reply):
             self.replies[message.ticket] = message
         else:
-            self.dashboard.hear(message)
+            self.dashboard.update(message)
 
     def _open_backend(self, spec: InterfaceSpec) -> Backend:
         self.backend = DryRunBackend()

@@ -9,8 +9,8 @@ from ipaddress import IPv6Network
 from itertools import combinations
 from math import ceil, inf
 
-from actors.address import Role
-from scenarios.playing.stage import Act, Limit, Observer, Seen, Way
+from actors.address import ActorKind
+from scenarios.playing.stage import Limit, Observer, PacketPath, PlannedAct, Seen
 from scenarios.script import expectations as e
 from scenarios.script.actions import Rules, Traffic
 from scenarios.script.model import SETTINGS, Begins, Group, Script
@@ -19,8 +19,8 @@ from scenarios.simulated.internet import Internet
 from scenarios.simulated.landscape import needs_nats, place
 from scenarios.simulated.later_version import UNKNOWN_FIELDS
 from scenarios.simulated.limits import limits
-from scenarios.simulated.players import DaemonView, Player
 from scenarios.simulated.population import populate
+from scenarios.simulated.simulated_host import DaemonView, SimulatedHost
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.tracing import Tracer
 from scenarios.simulated.tunnels import Tunnels
@@ -52,7 +52,7 @@ class ScriptWorld(World):
         self.runtime.tracing = False
 
     def make_host(self, number: int) -> Host:
-        return Player(self, number, self._names[number - 1], self._stage, self._planned)
+        return SimulatedHost(self, number, self._names[number - 1], self._stage, self._planned)
 
 
 class SimulatedStage:
@@ -68,7 +68,7 @@ class SimulatedStage:
         self._tunnel_clients = frozenset(clients if self._planned else ())
         self._checks_loops = script.uses(e.NoLoop)
         self.world = ScriptWorld(seed, self.groups, self, self._planned, with_nats)
-        self.players = {host.name: host for host in self.world.hosts if isinstance(host, Player)}
+        self.players = {host.name: host for host in self.world.hosts if isinstance(host, SimulatedHost)}
         self.names = {player.key: name for name, player in self.players.items()}
         self.internet: Internet | None = None
         """Set only if the paths of packets depend on the networks."""
@@ -78,7 +78,7 @@ class SimulatedStage:
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
         self._mesh_names: dict[str, str] = {}
-        self.founders: dict[str, Player] = {}
+        self.founders: dict[str, SimulatedHost] = {}
         self._observer: Observer | None = None
         self._idle_at = inf
         self._trace = blake2b(digest_size=16)
@@ -150,10 +150,10 @@ class SimulatedStage:
         self.ids[mesh], self._mesh_names[found] = found, mesh
         self.founders[mesh] = ordered[0]
 
-    def _is_client(self, player: Player) -> bool:
+    def _is_client(self, player: SimulatedHost) -> bool:
         return self.groups[player.name].role == "client"
 
-    def _begins_off(self, player: Player) -> bool:
+    def _begins_off(self, player: SimulatedHost) -> bool:
         return self.groups[player.name].begins is Begins.OFF
 
     def _is_idle(self) -> bool:
@@ -171,7 +171,7 @@ class SimulatedStage:
                     return False
         return True
 
-    def _without_common_family(self, player: Player) -> frozenset[NodeKey]:
+    def _without_common_family(self, player: SimulatedHost) -> frozenset[NodeKey]:
         """The hosts that have no address family in common with this one. A client thinks that their daemons are
         down."""
         apart = self.world.network.apart
@@ -187,7 +187,7 @@ class SimulatedStage:
         while len(self._marks) + 1 <= self.now + 1e-9:
             self._marks.append(self._trace.hexdigest()[:16])
 
-    def do(self, act: Act) -> None:
+    def do(self, act: PlannedAct) -> None:
         self._actions.do(act)
 
     def close(self) -> None:
@@ -206,7 +206,7 @@ class SimulatedStage:
 
     def liveness_changed(
         self,
-        player: Player,
+        player: SimulatedHost,
         mesh: str,
         gone: frozenset[NodeKey],
         back: frozenset[NodeKey],
@@ -216,9 +216,9 @@ class SimulatedStage:
         called = self._mesh_names.get(mesh, mesh)
         self.add_to_trace(player.name, called, "-", *lost, "+", *found, "x", *ended)
         if self._observer is not None:
-            self._observer.changed_mind(player.name, called, lost, found, ended)
+            self._observer.report_liveness(player.name, called, lost, found, ended)
 
-    def device_applied(self, player: Player, mesh: str, plan: DeviceState) -> None:
+    def device_applied(self, player: SimulatedHost, mesh: str, plan: DeviceState) -> None:
         self.add_to_trace(player.name, "applied", mesh, str(len(plan.peers)))
         if not self._checks_loops or self.now < 0:
             self.packets.put(player.name, mesh, plan)
@@ -227,9 +227,9 @@ class SimulatedStage:
             for to in (prefix[0], prefix[-1]):
                 circle = self.packets.circle(player.name, to)
                 if circle and self._observer is not None:
-                    self._observer.went_around(circle)
+                    self._observer.report_loop(circle)
 
-    def keepalive_sent(self, player: Player, key: bytes, peer: WgPeer) -> bool:
+    def keepalive_sent(self, player: SimulatedHost, key: bytes, peer: WgPeer) -> bool:
         to = self.tunnels.find(player.name, peer)
         if to is None or not self.world.network.connects(player.name, to):
             return False
@@ -239,20 +239,20 @@ class SimulatedStage:
             self.tunnels.spoke(player.name, key, to)
         return taken
 
-    def removed(self, player: Player, device: DeviceState) -> None:
+    def removed(self, player: SimulatedHost, device: DeviceState) -> None:
         states = self.packets.states.get(player.name, {})
         for mesh in [mesh for mesh, state in states.items() if state.public_key == device.public_key]:
             del states[mesh]
         self.tunnels.removed(player.name, device)
 
-    def noticed(self, player: Player, what: str) -> None:
+    def noticed(self, player: SimulatedHost, what: str) -> None:
         if self._observer is not None:
             self._observer.noticed(player.name, what)
 
     # Observations.
 
     def _seat(self, host: str, mesh: str) -> DaemonView | None:
-        return self.players[host].seats.get(self.ids[mesh])
+        return self.players[host].mesh_views.get(self.ids[mesh])
 
     def seen(self, host: str, mesh: str) -> Seen | None:
         player, seat = self.players[host], self._seat(host, mesh)
@@ -272,8 +272,8 @@ class SimulatedStage:
             self._silent = keys, frozenset(self.names[key] for key in keys)
         return self._silent[1]
 
-    def _membership(self, player: Player, mesh: str) -> Membership | None:
-        found = (actor for actor in player.runtime.actors if actor.role is Role.MEMBERSHIP and actor.mesh == mesh)
+    def _membership(self, player: SimulatedHost, mesh: str) -> Membership | None:
+        found = (actor for actor in player.runtime.actors if actor.role is ActorKind.MEMBERSHIP and actor.mesh == mesh)
         core = getattr(next(found, None), "core", None)
         return core if isinstance(core, Membership) else None
 
@@ -289,22 +289,22 @@ class SimulatedStage:
 
     def succession(self, mesh: str) -> tuple[str, ...]:
         found = self._seat(self.founders[mesh].name, mesh)
-        seats = [found, *(player.seats.get(self.ids[mesh]) for player in self.players.values())]
+        seats = [found, *(player.mesh_views.get(self.ids[mesh]) for player in self.players.values())]
         tables = (seat.members.members for seat in seats if seat is not None and seat.members is not None)
         table = next(tables, Members())
         return tuple(self.names[key] for key in sorted(table) if not self._is_client(self.players[self.names[key]]))
 
     def relay(self, client: str) -> str | None:
-        for seat in self.players[client].seats.values():
+        for seat in self.players[client].mesh_views.values():
             member = seat.members.members.get(self.players[client].key) if seat.members is not None else None
             if member is not None and member.record.via:
                 return self.names[member.record.via[0]]
         return None
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         return [self.tracer.ping(*pair) for pair in pairs]
 
-    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[Way]:
+    def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         return self.ways(pairs)
 
     def path(self, sender: str, to: str) -> str:
@@ -314,7 +314,7 @@ class SimulatedStage:
             self._paths = asked, {row["name"]: str(row["path"]) for row in rows}
         return self._paths[1].get(to, "none")
 
-    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[Way]:
+    def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         return [self.tracer.ping_prefix(sender, prefix) for sender in senders]
 
     def longest_outage(self) -> tuple[float, str]:

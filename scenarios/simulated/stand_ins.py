@@ -8,10 +8,10 @@ from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Protocol
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.device_relay import WireGuardPort
+from actors.device_port import WireGuardPort
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
@@ -32,7 +32,7 @@ class Listener(Protocol):
 class Console(Actor):
     """Plays the control actor. It takes requests from the scenario, and passes on the messages that it gets."""
 
-    role = Role.CONTROL
+    role = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime, listener: Listener) -> None:
         super().__init__(runtime)
@@ -124,7 +124,7 @@ class Reaches:
 class Prober(Actor):
     """Plays the prober actor. A message gives it the result of its probe."""
 
-    role = Role.PROBER
+    role = ActorKind.PROBER
 
     def __init__(self, runtime: Runtime, reached: bool) -> None:
         super().__init__(runtime)
@@ -176,7 +176,7 @@ class FailingDisk(MemoryDisk):
 
 
 class NoPort:
-    """A port of WireGuard at which nothing arrives. See `actors.device_relay.WireGuardPort`."""
+    """A port of WireGuard at which nothing arrives. See `actors.device_port.WireGuardPort`."""
 
     opened = True
     descriptors = ()
@@ -213,19 +213,19 @@ class LiteralUnderlay:
     def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         pass
 
-    def own_places(self, port: int) -> tuple[Endpoint, ...]:
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return ()
 
-    def talked(self, interface: str) -> frozenset[IPv6Address]:
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         return frozenset()
 
-    def talk_descriptor(self) -> int | None:
+    def traffic_descriptor(self) -> int | None:
         return None
 
-    def knock(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
+    def send_from_other_port(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
         pass
 
-    def answers(self) -> list[tuple[Endpoint, bytes]]:
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         return []
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
@@ -234,7 +234,7 @@ class LiteralUnderlay:
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
         return []
 
-    def beside(self, port: int) -> WireGuardPort:
+    def open_port(self, port: int) -> WireGuardPort:
         return NoPort()
 
     def listen(self, resolved: Callable[[], None]) -> None:

@@ -7,10 +7,10 @@ from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 from itertools import pairwise
 
-from scenarios.playing.stage import Way
+from scenarios.playing.stage import PacketPath
 from scenarios.simulated.network import Network
 from scenarios.simulated.packets import End, Packets
-from scenarios.simulated.players import Player
+from scenarios.simulated.simulated_host import SimulatedHost
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
 from smeg.model.device import WgPeer
@@ -19,7 +19,7 @@ NO_ADDRESS = "has no address"
 
 
 class Tracer:
-    def __init__(self, players: Mapping[str, Player], network: Network, tunnels: Tunnels | WireGuard) -> None:
+    def __init__(self, players: Mapping[str, SimulatedHost], network: Network, tunnels: Tunnels | WireGuard) -> None:
         self._players = players
         self._network = network
         self._tunnels = tunnels
@@ -28,10 +28,10 @@ class Tracer:
         self._relays: dict[tuple[str, str], tuple[str, ...]] = {}
         """By sender and receiver: the relays that the last packet took."""
 
-    def ping(self, sender: str, to: str) -> Way:
+    def ping(self, sender: str, to: str) -> PacketPath:
         addresses = self._addresses(sender, to)
         if addresses is None:
-            return Way((sender,), False, NO_ADDRESS)
+            return PacketPath((sender,), False, NO_ADDRESS)
         path = self._trace(sender, *addresses)
         if path.arrived and not self._players[to].allows_ping(*addresses):
             return replace(path, arrived=False, end="refused by the rules")
@@ -49,17 +49,17 @@ class Tracer:
             return False
         return self._players[to].allows_ping(*addresses) and self._send(to, *reversed(addresses))
 
-    def ping_prefix(self, sender: str, prefix: IPv6Network) -> Way:
+    def ping_prefix(self, sender: str, prefix: IPv6Network) -> PacketPath:
         source = self._address(sender, [])
         if source is None:
-            return Way((sender,), False, NO_ADDRESS)
+            return PacketPath((sender,), False, NO_ADDRESS)
         path = self._trace(sender, source, next(iter(prefix.hosts())))
         # A host without an interface for this destination has accepted the packet, and sends it out of the simulated
         # world.
         return replace(path, arrived=path.end == End.NO_ROUTE.value)
 
     def shared_meshes(self, sender: str, to: str) -> list[str]:
-        return [mesh for mesh in self._players[to].seats if mesh in self._players[sender].seats]
+        return [mesh for mesh in self._players[to].mesh_views if mesh in self._players[sender].mesh_views]
 
     def _addresses(self, sender: str, to: str) -> tuple[IPv6Address, IPv6Address] | None:
         """The addresses by which two hosts reach each other."""
@@ -70,7 +70,7 @@ class Tracer:
     def _address(self, name: str, meshes: list[str]) -> IPv6Address | None:
         """The address of a host in the first of these meshes in which it has one, or otherwise in any of its meshes."""
         player = self._players[name]
-        found = (player.seats[mesh].address(player.key) for mesh in (*meshes, *player.seats))
+        found = (player.mesh_views[mesh].address(player.key) for mesh in (*meshes, *player.mesh_views))
         return next((address for address in found if address is not None), None)
 
     def _send(self, sender: str, source: IPv6Address, target: IPv6Address) -> bool:
@@ -84,7 +84,7 @@ class Tracer:
                 self._tunnels.spoke(here, key, there)
         return walk.end is End.ARRIVED
 
-    def _trace(self, sender: str, source: IPv6Address, target: IPv6Address) -> Way:
+    def _trace(self, sender: str, source: IPv6Address, target: IPv6Address) -> PacketPath:
         self._relays.clear()
         walk = self.packets.walk(sender, source, target)
         hosts = walk.hosts
@@ -96,10 +96,10 @@ class Tracer:
         else:
             for number, (here, there) in enumerate(pairwise(hosts), 1):
                 if not self._network.connects(here, there):
-                    return Way(hosts[:number], False, f"lost between {here} and {there}")
+                    return PacketPath(hosts[:number], False, f"lost between {here} and {there}")
         if walk.end in (End.DEAD, End.NOT_TAKEN):
-            return Way(hosts[:-1], False, f"{walk.end.value} at {hosts[-1]}")
-        return Way(hosts, walk.end is End.ARRIVED, walk.end.value)
+            return PacketPath(hosts[:-1], False, f"{walk.end.value} at {hosts[-1]}")
+        return PacketPath(hosts, walk.end is End.ARRIVED, walk.end.value)
 
     def _next_host(self, host: str, peer: WgPeer) -> str | None:
         """The host that gets what a host sends to a peer."""

@@ -15,7 +15,7 @@ from actors.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.device import DeviceState, Handshake, InterfaceSpec, Operation, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
 
 REKEY_TIMEOUT = 5.0
 REKEY_AFTER = 120.0
@@ -119,10 +119,10 @@ class CarriedDevice(DryRunBackend):
         now = {key: replace(peer, endpoint=self.tunnels[key].endpoint) for key, peer in state.peers.items()}
         return replace(state, peers=now)
 
-    def handshakes(self) -> Mapping[bytes, Handshake]:
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
         now = self._runtime.time
         return {
-            key: Handshake(one.endpoint, now - one.shaken_at if one.keys else None, one.received, one.sent)
+            key: PeerStats(one.endpoint, now - one.shaken_at if one.keys else None, one.received, one.sent)
             for key, one in self.tunnels.items()
         }
 

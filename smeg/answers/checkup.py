@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from smeg.answers.findings import Daemon, Facts, Finding, State
+from smeg.answers.findings import DaemonFacts, Facts, Finding, State
 from smeg.answers.port_check import check_ports
 from smeg.clock import KEEP_RIGHT
 from smeg.config.configuration import Config
 from smeg.errors import Problem
 from smeg.public_addresses import is_public
 
-__all__ = ["CHECKS", "OVERHEAD", "Check", "Daemon", "Facts", "Finding", "State", "findings"]
+__all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
 
 OVERHEAD = 80
 """bytes that WireGuard adds to a packet over IPv6: 40 IPv6, 8 UDP, 32 its own. Over IPv4 it is 60."""

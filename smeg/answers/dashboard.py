@@ -17,7 +17,7 @@ from smeg.answers.exits import exits
 from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
-from smeg.answers.mesh_view import MeshView, find_mesh, find_places
+from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
 from smeg.answers.metrics import Metrics, Process, Queue
 from smeg.answers.notes import MESH_ADDRESSES_OPEN, member_notes, notes
 from smeg.answers.path_reports import PathReport, affects_paths
@@ -66,7 +66,7 @@ class Dashboard:
         """Whether this id is one of this node's meshes."""
         return mesh in self._meshes
 
-    def hear(self, message: Message, wall: int = 0) -> Sequence[Event]:
+    def update(self, message: Message, wall: int = 0) -> Sequence[Event]:
         """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
         only displayed."""
         view = self._meshes.get(getattr(message, "mesh", ""))
@@ -211,7 +211,7 @@ class Dashboard:
             return frozenset()
         if not isinstance(names, list):
             raise LocalError("bad-argument", "`without` is not a list of nodes", "give names or ids")
-        found = {find_places(self._meshes, str(text))[0][1] for text in names}
+        found = {find_memberships(self._meshes, str(text))[0][1] for text in names}
         if self._node in found:
             raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         return frozenset(found)
@@ -235,7 +235,7 @@ class Dashboard:
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
             **({"names": _dns_status(self._dns)} if self._dns is not None else {}),
             **({"uplink": {"reached": self._uplink.reached}} if self._uplink is not None else {}),
-            **({"metrics": self._metrics_served.place} if self._metrics_served is not None else {}),
+            **({"metrics": self._metrics_served.endpoint} if self._metrics_served is not None else {}),
         }
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
@@ -274,4 +274,4 @@ def _gossip_status(port: int, counters: Mapping[str, int]) -> dict[str, Any]:
 
 
 def _dns_status(dns: m.NamesServed) -> dict[str, Any]:
-    return {"served": list(dns.places), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}
+    return {"served": list(dns.endpoints), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}

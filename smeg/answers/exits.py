@@ -34,9 +34,9 @@ def _exits(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
     for key in sorted(annexes):
         if key != own and key in view.table and _allowed(view, key) and DEFAULT in advertised(annexes[key]):
             state = "pruned" if key in view.pruned else "alive"
-            row = {"name": view.called(key), "node": node_id(key), "mesh": view.name, "state": state}
+            row = {"name": view.display_name(key), "node": node_id(key), "mesh": view.name, "state": state}
             yield {**row, "used": key in used, "ipv4": ipv4.LABEL in annexes[key]}
 
 
 def _allowed(view: MeshView, key: NodeKey) -> bool:
-    return may_advertise(view.table[key].standing.grant, DEFAULT)
+    return may_advertise(view.table[key].certified.grant, DEFAULT)

@@ -32,7 +32,7 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True)
-class Daemon:
+class DaemonFacts:
     """The facts that a running daemon reports about itself."""
 
     version: str
@@ -142,7 +142,7 @@ class Facts:
     serves none."""
     code_port: int = 0
     """The TCP port at which others can use a short code of this host. 0 if there is none."""
-    daemon: Daemon | None = None
+    daemon: DaemonFacts | None = None
     silent: Problem | None = None
     """The reason why no daemon answers, if none does."""
 

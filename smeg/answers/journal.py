@@ -169,9 +169,9 @@ def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView
     ]
     for prefix in changed[:MAX_PER_CHANGE]:
         via = new_routes.get(prefix, ())
-        names = " and ".join(view.called(key) for key in via)
+        names = " and ".join(view.display_name(key) for key in via)
         text = f"{prefix} through {names}" if via else f"{prefix} can no longer be reached"
-        yield Event("route", view.name, node_id(via[0]) if via else "", view.called(via[0]) if via else "", text)
+        yield Event("route", view.name, node_id(via[0]) if via else "", view.display_name(via[0]) if via else "", text)
     if len(changed) > MAX_PER_CHANGE:
         yield Event("route", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more routes have changed")
 

@@ -16,7 +16,7 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import member_addresses
 
@@ -36,7 +36,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
         "members": len(view.table),
         "alive": len(view.table) - len(view.pruned | view.down),
         "leader": node_id(leader) if leader is not None else None,
-        "leader_name": view.called(leader) if leader is not None else "",
+        "leader_name": view.display_name(leader) if leader is not None else "",
         "epoch": view.epoch,
         "state": view.state,
     }
@@ -48,7 +48,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
     ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
 
     def row(member: Member, state: str) -> dict[str, Any]:
-        key, standing = member.key, member.standing
+        key, certified = member.key, member.certified
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -59,14 +59,14 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "state": state,
             "leader": key == view.leader,
             "self": key == own,
-            "wireguard": wireguard_text(standing.wireguard),
+            "wireguard": wireguard_text(certified.wireguard),
             **_relays(view, member),
             "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
-            **({"found_at": str(view.found_at[standing.curve])} if standing.curve in view.found_at else {}),
+            **({"found_at": str(view.found_at[certified.curve])} if certified.curve in view.found_at else {}),
             "protocol": member.record.protocol,
-            "admitted_by": view.node_reference(standing.countersigner) if standing.countersigner else None,
-            "expires": standing.expires,
-            **_traffic(view.handshakes.get(standing.wireguard)),
+            "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
+            "expires": certified.expires,
+            **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
             **({"tags": member_tags[key]} if key in member_tags else {}),
             **({"ipv4": str(ipv4[key])} if key in ipv4 else {}),
@@ -83,7 +83,7 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[dict[str
             "name": client.name,
             "address": str(address),
             "state": _static_client_state(view, own, peer, client.wireguard),
-            "via": view.called(peer),
+            "via": view.display_name(peer),
             "wireguard": wireguard_text(client.wireguard),
             "expires": client.expires,
             **_traffic(view.handshakes.get(client.wireguard)),
@@ -112,19 +112,19 @@ def _relays(view: MeshView, member: Member) -> dict[str, Any]:
         return {"via": [], "warm": None}
     return {
         "via": [view.node_reference(key) for key in (relays.relay, *sorted(relays.direct))],
-        "warm": view.node_reference(relays.warm) if relays.warm is not None else None,
+        "warm": view.node_reference(relays.spare) if relays.spare is not None else None,
     }
 
 
 def _former_address(view: MeshView, member: Member, wall: int) -> dict[str, Any]:
     """The address that a member had before it replaced its WireGuard key, while that address still works."""
-    former = member.standing.former
+    former = member.certified.former
     if former is None or former.until <= wall:
         return {}
     return {"former_address": str(overlay_address(view.id, former.wireguard)), "former_until": former.until}
 
 
-def _traffic(handshake: Handshake | None) -> dict[str, Any]:
+def _traffic(handshake: PeerStats | None) -> dict[str, Any]:
     if handshake is None:
         return {"handshake_age": None, "received": 0, "sent": 0}
     return {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}

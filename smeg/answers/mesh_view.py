@@ -18,9 +18,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.errors import LocalError
 from smeg.local.authority import find_member, members_called
-from smeg.membership.namesakes import first_named
+from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import DeviceState, Handshake, Quality
+from smeg.model.device import DeviceState, PeerStats, Quality
 from smeg.model.gone import Gone
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
@@ -55,7 +55,7 @@ class MeshView:
     plan: DeviceState | None = None
     busy_port: int = 0
     """The UDP port of the mesh, if another program uses it. Otherwise 0."""
-    handshakes: dict[bytes, Handshake] = field(default_factory=dict)
+    handshakes: dict[bytes, PeerStats] = field(default_factory=dict)
     silent_tunnels: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
     """Members whose tunnels do not answer."""
     next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
@@ -120,13 +120,13 @@ class MeshView:
                 self.silent_tunnels = message.silent
             case m.PathsChanged():
                 self.next_hops, self.direct_tunnels = message.hops, message.dialled
-                self.small_udp_only = message.narrow
+                self.small_udp_only = message.small_packets_only
             case m.TcpTunnels():
                 self.tcp = message
             case m.PresharedKeys():
                 self.preshared = message
             case m.MembersFoundAt():
-                self.found_at = message.places
+                self.found_at = message.endpoints
             case m.PathsMeasured():
                 self.path_quality = message.paths
 
@@ -143,7 +143,7 @@ class MeshView:
     def uses_tcp(self, key: NodeKey) -> bool:
         """Whether WireGuard sends packets for a member over the gossip connection."""
         port, member = self.tcp.all().get(key), self.table.get(key)
-        handshake = self.handshakes.get(member.standing.wireguard) if port is not None and member is not None else None
+        handshake = self.handshakes.get(member.certified.wireguard) if port is not None and member is not None else None
         return handshake is not None and handshake.endpoint == Endpoint(LOCALHOST, port or 0)
 
     @property
@@ -198,9 +198,9 @@ class MeshView:
 
     def node_reference(self, key: NodeKey) -> dict[str, str]:
         """The fields by which an answer refers to a node."""
-        return {"node": node_id(key), "name": self.called(key)}
+        return {"node": node_id(key), "name": self.display_name(key)}
 
-    def called(self, key: NodeKey) -> str:
+    def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""
         member = self.table.get(key)
         return member.record.name if member is not None else node_id(key)[:SHORT]
@@ -224,7 +224,7 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     return values[found[0]]
 
 
-def find_places(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView, NodeKey]]:
+def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView, NodeKey]]:
     """Find a node by its name, its id or a unique beginning of the id. Returns it with each mesh that it is a member
     of. If several nodes have the name, the living one that had it first counts, as in DNS. Raises `LocalError`."""
     everybody = {key: member for view in views.values() for key, member in view.table.items()}
@@ -234,6 +234,6 @@ def find_places(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView
     except LocalError as error:
         raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), error) from None
     living = {key: member for key, member in matches.items() if key not in dead}
-    first = first_named(everybody, living or matches)
+    first = name_keepers(everybody, living or matches)
     key = find_member({key: matches[key] for key in first}, text, dead).key
     return [(view, key) for view in views.values() if key in view.table]

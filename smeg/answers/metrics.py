@@ -19,7 +19,7 @@ from smeg.answers.metric_families import ALARMS, FAMILIES, GOSSIP
 from smeg.answers.path_reports import PathReport
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.model.device import KINDS, Handshake
+from smeg.model.device import KINDS, PeerStats
 
 LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 """The upper bounds of the histogram's buckets, in seconds."""
@@ -92,7 +92,7 @@ class Metrics:
         return self._meshes.setdefault(view.id, _MeshCounters())
 
     def _count_traffic(
-        self, mesh: _MeshCounters, new: Mapping[bytes, Handshake], old: Mapping[bytes, Handshake]
+        self, mesh: _MeshCounters, new: Mapping[bytes, PeerStats], old: Mapping[bytes, PeerStats]
     ) -> None:
         """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""
         for key, current in new.items():
@@ -196,7 +196,7 @@ def _add_gossip(page: Page, counters: Mapping[str, int]) -> None:
         page.add("smegmesh_messages_dropped_total", other, "other")
 
 
-def _add_tunnels(page: Page, mesh: str, handshakes: Iterable[Handshake]) -> None:
+def _add_tunnels(page: Page, mesh: str, handshakes: Iterable[PeerStats]) -> None:
     seen = [handshake.age for handshake in handshakes]
     ages = sorted(age for age in seen if age is not None)
     recent = sum(1 for age in ages if age <= RECENT_HANDSHAKE)

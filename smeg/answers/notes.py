@@ -11,9 +11,9 @@ from smeg.answers.wording import first_few, with_and
 from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.membership.namesakes import first_named
+from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysOnlyHere
-from smeg.messages.paths import Lack
+from smeg.messages.paths import NoKeyReason
 from smeg.model.load_sharing import DEFAULT
 
 MESH_ADDRESSES_OPEN = "mesh-addresses-open"
@@ -30,7 +30,7 @@ def notes(views: Collection[MeshView], keys: KeysOnlyHere, is_exit: bool, ipv4: 
     found += [_ipv4_direct(view) for view in using_exit if not ipv4]
     found += [note for view in views for note in _relays_can_read(view)]
     found += [_port_busy(view) for view in views if view.busy_port and view.plan is not None]
-    found += [_NO_ML_KEM] if any(view.preshared.lacks is Lack.UNSUPPORTED for view in views) else []
+    found += [_NO_ML_KEM] if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views) else []
     return [*found, _IPV6_EXIT] if is_exit and not ipv4 else found
 
 
@@ -72,7 +72,7 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
     namesakes = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
     if not set(namesakes) - {node}:
         return []
-    first = first_named(table, namesakes)
+    first = name_keepers(table, namesakes)
     if first == [node]:
         outcome = "the name leads to this node, which had it first"
     elif node in first:
@@ -104,7 +104,7 @@ def _absent_members(view: MeshView) -> list[Problem]:
 def _relays_can_read(view: MeshView) -> list[Problem]:
     """A note if relays decrypt the packets of some members."""
     table = view.table
-    readable = Relays(table, view.pruned).all_read() if table.rings.clients else frozenset[NodeKey]()
+    readable = Relays(table, view.pruned).decrypted_members() if table.rings.clients else frozenset[NodeKey]()
     if not readable:
         return []
     older = [key for key in readable if key in table.reading]
@@ -118,7 +118,7 @@ def _relays_can_read(view: MeshView) -> list[Problem]:
 
 
 def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
-    return first_few(map(view.called, keys))
+    return first_few(map(view.display_name, keys))
 
 
 def _port_busy(view: MeshView) -> Problem:
@@ -140,7 +140,7 @@ def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
         )
         found.append(Problem("small-packets", message, hint))
     if blocked := over_tcp - view.small_udp_only:
-        name, key = min((view.called(key), key) for key in blocked)
+        name, key = min((view.display_name(key), key) for key in blocked)
         message = f"UDP is blocked between this host and {_names(view, blocked)}; TCP is used, which is slower"
         # The side that began to use TCP could not reach the other side's port.
         endpoints = view.table[key].record.wireguard if key in view.tcp.begun else ()

@@ -19,7 +19,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 
 KINDS = ("direct", "relay", "tcp", "none")
 DEFAULT_PORT = 51820
@@ -36,7 +36,9 @@ class PathReport:
         self._wall = wall
         self._over_tcp = frozenset(key for key in view.tcp.all() if view.uses_tcp(key))
         self._hops = self._compute_hops()
-        self._relays = {endpoint: key for key in view.table.rings.peers for endpoint in view.table[key].places}
+        self._relays = {
+            endpoint: key for key in view.table.rings.peers for endpoint in view.table[key].direct_endpoints
+        }
         self._relays |= {Endpoint(LOCALHOST, port): key for key, port in view.tcp.all().items()}
         """The members that may relay, by their endpoints."""
 
@@ -77,7 +79,9 @@ class PathReport:
         """The path to a member and the reason for it, for the log."""
         path = self.path(member)
         reason = self.reason(member, path)
-        relay = f" {self._view.called(path.next_hop)}" if path.kind == "relay" and path.next_hop is not None else ""
+        relay = (
+            f" {self._view.display_name(path.next_hop)}" if path.kind == "relay" and path.next_hop is not None else ""
+        )
         return f"{path.kind}{relay}{': ' if reason else ''}{reason}"
 
     def fields(self, member: NodeKey) -> dict[str, Any]:
@@ -86,7 +90,7 @@ class PathReport:
         reason = self.reason(member, path)
         fields: dict[str, Any] = {"path": path.kind}
         if path.kind == "relay" and path.next_hop is not None:
-            fields["relay"] = view.called(path.next_hop)
+            fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
         silence = view.silent_tunnels.get(path.next_hop) if path.kind == "none" and path.next_hop is not None else None
@@ -109,8 +113,8 @@ class PathReport:
         none."""
         keys = self._view.preshared
         key = keys.tunnels.get(member)
-        if key is None or key.lacks is not None:
-            lacks = key.lacks if key is not None else keys.lacks
+        if key is None or key.no_key_reason is not None:
+            lacks = key.no_key_reason if key is not None else keys.no_key_reason
             return {"preshared_key": "none", **({"preshared_key_reason": lacks.value} if lacks is not None else {})}
         age = {} if key.since is None else {"preshared_key_age": round(max(0.0, self._now - key.since))}
         return {"preshared_key": "used" if key.used else "agreed", **age}
@@ -145,12 +149,12 @@ class PathReport:
             return planned
         if planned != member and used == self._endpoint(planned):
             return planned
-        is_direct = used in view.table[member].places or member in self._over_tcp
+        is_direct = used in view.table[member].direct_endpoints or member in self._over_tcp
         return member if is_direct else self._relays.get(used, member)
 
     def _endpoint(self, member: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard has reached a member."""
-        handshake = self._view.handshakes.get(self._view.table[member].standing.wireguard)
+        handshake = self._view.handshakes.get(self._view.table[member].certified.wireguard)
         return handshake.endpoint if handshake is not None and handshake.age is not None else None
 
     def _why_relayed(self, member: NodeKey) -> str:
@@ -174,7 +178,7 @@ class PathReport:
 
         used = self._endpoint(key) if key not in view.silent_tunnels else None
         if used is not None and key not in self._over_tcp:
-            add(used, "wireguard", "answered", view.handshakes[member.standing.wireguard].age)
+            add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
         for endpoint, attempt in failed.items():
             if endpoint != used:
@@ -182,7 +186,7 @@ class PathReport:
         for endpoint in member.record.wireguard:
             if endpoint != used and endpoint not in failed:
                 add(endpoint, "wireguard", "not tried", None)
-        for endpoint, attempt in view.history.gossip.get(member.standing.curve, {}).items():
+        for endpoint, attempt in view.history.gossip.get(member.certified.curve, {}).items():
             add(endpoint, "gossip", attempt.result, max(0, self._wall - attempt.at))
         return rows
 
@@ -194,17 +198,17 @@ def affects_paths(message: Message, view: MeshView) -> bool:
     return isinstance(message, m.TunnelsSeen | m.PathsChanged | m.TcpTunnels)
 
 
-def _reached_endpoints(handshakes: Mapping[bytes, Handshake]) -> dict[bytes, Endpoint | None]:
+def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
     """The endpoint at which WireGuard has reached each peer."""
     return {key: handshake.endpoint for key, handshake in handshakes.items() if handshake.age is not None}
 
 
 def pruned_reason(view: MeshView, key: NodeKey) -> str:
-    return f"{view.called(key)} does not answer: is smeg-node running there, and the host connected?"
+    return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
 
 
 def _silence_reason(view: MeshView, key: NodeKey) -> str:
-    name = view.called(key)
+    name = view.display_name(key)
     if gossip_failed_too(view, key):
         question = "does a firewall separate the two hosts?"
         return f"neither WireGuard nor gossip got an answer from {name}, but it is alive: {question}"
@@ -214,7 +218,7 @@ def _silence_reason(view: MeshView, key: NodeKey) -> str:
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
     """Whether gossip has also failed at all endpoints of the member since its tunnel stopped answering."""
     member, since = view.table[key], view.history.changed_at.get(key, 0)
-    failed = view.history.gossip.get(member.standing.curve, {})
+    failed = view.history.gossip.get(member.certified.curve, {})
     endpoints = member.record.gossip
     return bool(endpoints) and all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
 

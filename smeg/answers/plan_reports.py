@@ -68,8 +68,8 @@ def changes(
 
     def choose(members: Sequence[Member]) -> list[Endpoint | None]:
         """Take the endpoints that the interface has. Names are not resolved here."""
-        peers = ((member, applied.peers.get(member.standing.wireguard)) for member in members)
-        return [p.endpoint if p is not None else next(iter(member.places), None) for member, p in peers]
+        peers = ((member, applied.peers.get(member.certified.wireguard)) for member in members)
+        return [p.endpoint if p is not None else next(iter(member.direct_endpoints), None) for member, p in peers]
 
     desired = wanted(inputs, choose)
     if desired is None:
@@ -87,17 +87,17 @@ def _applied(view: MeshView) -> DeviceState:
 
 def _rekeyed(view: MeshView, own: NodeKey, applied: DeviceState) -> frozenset[NodeKey]:
     """The members whose former keys are still in use."""
-    formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].standing.former) is not None)
+    formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
     ours = overlay_prefix(view.id) in applied.own_routes
     return frozenset(key for key, former in formers if (ours if key == own else former.wireguard in applied.peers))
 
 
 def _names(view: MeshView) -> dict[bytes, str]:
     members = view.table.values()
-    formers = ((member, member.standing.former) for member in members)
+    formers = ((member, member.certified.former) for member in members)
     return {
         **{former.wireguard: f"{member.record.name} (former key)" for member, former in formers if former is not None},
-        **{member.standing.wireguard: member.record.name for member in members},
+        **{member.certified.wireguard: member.record.name for member in members},
     }
 
 

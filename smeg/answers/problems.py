@@ -112,7 +112,9 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
             (key for key, each in view.table.items() if label and each.record.card.alias == label), default=own
         )
         if holder != own:
-            message = f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.called(holder)}"
+            message = (
+                f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(holder)}"
+            )
             hint = f"the name leads there; choose another alias with `smeg-cli put-alias {view.name} ALIAS`"
             problems.append(Problem(f"{kind}-taken", message, hint))
     return problems
@@ -136,7 +138,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     if not peers:
         return []
     first = min(peers, key=lambda key: silent_since[key])
-    names, seconds = first_few(map(view.called, peers)), now - silent_since[first]
+    names, seconds = first_few(map(view.display_name, peers)), now - silent_since[first]
     if all(gossip_failed_too(view, key) for key in peers):
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s, but other members do"
         hint = (
@@ -145,7 +147,7 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
     else:
         message = f"gossip reaches {names}, but WireGuard has had no answer for {seconds:.0f} s"
         port = wireguard_port(view, first)
-        hint = f"run `smeg-cli doctor` on {view.called(first)} to check whether its UDP port {port} is open"
+        hint = f"run `smeg-cli doctor` on {view.display_name(first)} to check whether its UDP port {port} is open"
     return [Problem("unreachable", message, hint)]
 
 
@@ -165,4 +167,4 @@ def cut_off(view: MeshView, own: NodeKey) -> list[Problem]:
         "check the network connection of this host; if it works, run `smeg-cli up` on an admin's machine, and here the "
         "command that it prints"
     )
-    return [Problem("no-peer", f"no peer of {view.name} answers: {first_few(map(view.called, peers))}", hint)]
+    return [Problem("no-peer", f"no peer of {view.name} answers: {first_few(map(view.display_name, peers))}", hint)]

@@ -14,7 +14,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any
 
 from smeg.answers.forecast import Forecast
-from smeg.answers.mesh_view import SHORT, MeshView, find_places
+from smeg.answers.mesh_view import SHORT, MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
 from smeg.device.relays import Relays
 from smeg.dns_labels import spelt
@@ -78,7 +78,7 @@ class Reports:
         return {
             "mesh": view.name,
             "prefix": str(prefix),
-            "via": view.called(path.via),
+            "via": view.display_name(path.via),
             "node": node_id(path.via),
             "path": [view.name, *(self._mesh_name(hop) for hop in reversed(path.path.hops) if hop.mesh)],
             "bridges": [self._bridge_name(view, hop) for hop in reversed(path.path.hops)],
@@ -167,8 +167,8 @@ class Reports:
         view = self.views[mesh]
         found = self.why(str(view.table[via].address))
         if found["reached"] and network.prefixlen < to.max_prefixlen:
-            rule = f"{view.called(via)} shares {network}"
-            found["steps"].append(_step("", view.called(via), str(to), rule))
+            rule = f"{view.display_name(via)} shares {network}"
+            found["steps"].append(_step("", view.display_name(via), str(to), rule))
         return {**found, "destination": str(to)}
 
     def _check_first_hop(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
@@ -204,8 +204,8 @@ class Reports:
         if device is not None:
             return device
         # If the node is in several meshes, the paths are equally short, so take the first mesh by name.
-        view, key = min(find_places(self.views, text), key=lambda membership: membership[0].name)
-        return view.table[key].address, f"{view.called(key)} in {view.name}"
+        view, key = min(find_memberships(self.views, text), key=lambda membership: membership[0].name)
+        return view.table[key].address, f"{view.display_name(key)} in {view.name}"
 
     def _resolve_device(self, text: str) -> tuple[IPv6Address, str] | None:
         """The address of a device without a daemon, in the first mesh that has one of this name. Raises
@@ -215,14 +215,14 @@ class Reports:
             address = find_device(devices, view.table, text)
             if address is not None:
                 peer, client = devices[address]
-                return address, f"{client.name} of {view.called(peer)} in {view.name}"
+                return address, f"{client.name} of {view.display_name(peer)} in {view.name}"
         return None
 
     def _name_at(self, to: IPv6Address) -> str:
         for view in self.views.values():
             key = view.table.once_at(to)
             if key is not None:
-                return f"{view.called(key)} in {view.name}"
+                return f"{view.display_name(key)} in {view.name}"
         return ""
 
     def _steps_within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
@@ -234,7 +234,7 @@ class Reports:
             return []
         if key in view.pruned:
             raise _Unreached(pruned_reason(view, key))
-        return self._steps_to_member(view, to, key, f"{view.called(key)} has the address {to}")
+        return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
         """The steps to a device without a daemon, through the peer that serves it."""
@@ -245,7 +245,7 @@ class Reports:
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
             raise _Unreached(f"nobody in {view.name} has the address {to}")
-        name = view.called(via)
+        name = view.display_name(via)
         if via in view.pruned:
             raise _Unreached(f"the device with this address connects to {name}, which does not answer")
         steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
@@ -258,16 +258,16 @@ class Reports:
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
             raise _Unreached(no_relay_reason(view))
         if first is None or first == key:
-            return [_step(view.name, "here", view.called(key), rule)]
-        reason = f"there is no direct tunnel to {view.called(key)}, so {view.called(first)} relays"
-        steps, at = [_step(view.name, "here", view.called(first), reason)], first
+            return [_step(view.name, "here", view.display_name(key), rule)]
+        reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
+        steps, at = [_step(view.name, "here", view.display_name(first), reason)], first
         member = view.table[key]
         found = Relays(view.table, view.pruned, view.down).of(member) if member.role is Role.CLIENT else None
-        if found is not None and not found.leads(first):
-            reason = f"{view.called(key)} is a client, and {view.called(found.relay)} is its relay"
-            steps.append(_step(view.name, view.called(at), view.called(found.relay), reason))
+        if found is not None and not found.carries_packets_of(first):
+            reason = f"{view.display_name(key)} is a client, and {view.display_name(found.relay)} is its relay"
+            steps.append(_step(view.name, view.display_name(at), view.display_name(found.relay), reason))
             at = found.relay
-        return [*steps, _step(view.name, view.called(at), view.called(key), rule)]
+        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), rule)]
 
     def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
         """The member whose tunnel gets the packets for an address. None while there is no interface."""
@@ -278,7 +278,7 @@ class Reports:
         longest = max(allowed, default=None)
         if longest is None:
             return None
-        return next((key for key, member in view.table.items() if member.standing.wireguard == longest[1]), None)
+        return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
 
     def _steps_beyond(self, to: IPv6Address) -> list[dict[str, str]]:
         """The steps to an address in another mesh, or behind a member."""
@@ -294,7 +294,7 @@ class Reports:
         view = self.views[mesh]
         path, paths = self._path_of(view, route, to)
         if path is None:
-            rule = f"{route.prefix} is reached through {view.called(route.via)}"
+            rule = f"{route.prefix} is reached through {view.display_name(route.via)}"
             return self._steps_to_member(view, to, route.via, rule)
         _, rule = self._state_and_rule(path, paths, chosen=True)
         rule = f"{route.prefix} is the most specific route to {to}: {rule}"
@@ -343,7 +343,7 @@ class Reports:
         return view.name if view is not None else hop.mesh_name or hop.mesh[:SHORT]
 
     def _bridge_name(self, view: MeshView, hop: Hop) -> str:
-        return view.called(hop.node) if hop.node in view.table else hop.name or view.called(hop.node)
+        return view.display_name(hop.node) if hop.node in view.table else hop.name or view.display_name(hop.node)
 
 
 def _ipv4_address(text: str) -> IPv4Address | None:

@@ -74,7 +74,7 @@ class RulesReport:
     def _unproven(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source whose packets others could forge."""
         allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
-        decrypted = Relays(self._view.table, self._view.pruned).all_read()
+        decrypted = Relays(self._view.table, self._view.pruned).decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
         unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
         for kind, words in _UNPROVEN.items():
@@ -91,10 +91,10 @@ class RulesReport:
         authority = self._view.authority
         issuer = authority.issuers.get(setting.by) if authority is not None else None
         if issuer is None or issuer.key in self._view.table:
-            return self._view.called(NodeKey(issuer.key)) if issuer is not None else ""
+            return self._view.display_name(NodeKey(issuer.key)) if issuer is not None else ""
         # The first admin key is not that of its node, which no peer has let in.
         founders = [each.record.name for each in self._view.table.values()
-                    if each.standing.countersigner is None and each.standing.serial == issuer.serial]  # fmt: skip
+                    if each.certified.countersigner is None and each.certified.serial == issuer.serial]  # fmt: skip
         return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcing(self, key: NodeKey) -> dict[str, Any]:

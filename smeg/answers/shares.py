@@ -27,7 +27,7 @@ def shared(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, netwo
             "id": view.id,
             "may_share": _allowed(view, own, wanted),
             "ipv4_for_all": view.ipv4.for_all or policy.ipv4_for_all,
-            "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].standing.grant),
+            "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
         }
         for view in views
     ]
@@ -38,7 +38,7 @@ def shared(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, netwo
 def _allowed(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
     if own not in view.table or not networks:
         return False
-    grant = view.table[own].standing.grant
+    grant = view.table[own].certified.grant
     return all(may_advertise(grant, ipv4.read(str(network))) for network in networks)
 
 
@@ -51,13 +51,13 @@ def _rows(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
     ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
         state = "self" if key == own else "pruned" if key in view.pruned else "alive"
-        whose = {"name": view.called(key), "node": node_id(key), "mesh": view.name, "state": state}
+        whose = {"name": view.display_name(key), "node": node_id(key), "mesh": view.name, "state": state}
         for share in found.get(key, ()):
-            part = range_of(mesh, share) if ranges.get(share.range) == share.place else None
+            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
             is_used = (share.network, key) in used or (part, key) in used
             beside = {"range": str(part or ""), "site": share.site, "translated": share.translated, "used": is_used}
             yield {"network": str(share.network), **whose, **beside}
         for prefix in networks_behind(key, annexes[key]):
-            if may_advertise(view.table[key].standing.grant, prefix):
+            if may_advertise(view.table[key].certified.grant, prefix):
                 beside = {"range": "", "site": "", "translated": False, "used": (prefix, key) in used}
                 yield {"network": str(prefix), **whose, **beside}

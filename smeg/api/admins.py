@@ -10,10 +10,10 @@ from pydantic import BaseModel, Field
 
 from smeg.api import bodies
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import DURATION, Name, Truth
-from smeg.api.reading import Mesh
+from smeg.api.read_operations import Mesh
+from smeg.api.responses import json
 from smeg.cli.inviting import CODE_SECONDS, new_code, private_address_note
 from smeg.cli.tokens_of_mesh import tokens_of
 from smeg.local.authority import LIFETIME
@@ -104,7 +104,7 @@ class History(m.Answer):
 
 
 @router.post("/meshes/{mesh}/codes", status_code=201, response_model=ShortCode)
-def make_code(daemon: Asked, mesh: Mesh, body: bodies.Rights) -> Response:
+def make_code(daemon: DaemonParam, mesh: Mesh, body: bodies.Rights) -> Response:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
     code = new_code(daemon.ask, mesh, body.model_dump(), daemon.socket)
     note = private_address_note(daemon.ask, code)
@@ -113,7 +113,7 @@ def make_code(daemon: Asked, mesh: Mesh, body: bodies.Rights) -> Response:
 
 @router.get("/meshes/{mesh}/tokens", response_model=Tokens)
 def list_tokens(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     all: Annotated[Truth, Query(description="Include expired, cancelled and used tokens.")] = False,
 ) -> Response:
@@ -123,27 +123,27 @@ def list_tokens(
 
 @router.delete("/meshes/{mesh}/tokens/{token}", response_model=CancelledToken)
 def cancel_token(
-    daemon: Asked, mesh: Mesh, token: Annotated[Name, Path(description="Its id.", examples=["mfrggzdfmztw"])]
+    daemon: DaemonParam, mesh: Mesh, token: Annotated[Name, Path(description="Its id.", examples=["mfrggzdfmztw"])]
 ) -> Response:
     """Cancel a token. Nodes that have joined with it stay."""
     return json(daemon.ask("cancel-token", {"mesh": mesh, "token": token}))
 
 
 @router.get("/meshes/{mesh}/admins", response_model=Admins)
-def list_admins(daemon: Asked, mesh: Mesh) -> Response:
+def list_admins(daemon: DaemonParam, mesh: Mesh) -> Response:
     """The admins of a mesh, and whether this node has the root key, which makes admins."""
     return json(daemon.ask("admin-list", {"mesh": mesh}))
 
 
 @router.post("/meshes/{mesh}/admins", status_code=201, response_model=MadeAdmin)
-def add_admin(daemon: Asked, mesh: Mesh, body: bodies.NewAdmin) -> Response:
+def add_admin(daemon: DaemonParam, mesh: Mesh, body: bodies.NewAdmin) -> Response:
     """Make a member an admin, who can invite and evict. Needs the root key on this node."""
     return json(daemon.ask("admin-add", {"mesh": mesh, "node": body.node}), 201)
 
 
 @router.delete("/meshes/{mesh}/admins/{node}", response_model=RemovedAdmin)
 def remove_admin(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     node: Node,
     undo: Annotated[
@@ -156,26 +156,26 @@ def remove_admin(
 
 
 @router.delete("/meshes/{mesh}/root-key", response_model=ForgottenRoot)
-def forget_root(daemon: Asked, mesh: Mesh) -> Response:
+def forget_root(daemon: DaemonParam, mesh: Mesh) -> Response:
     """Delete the root key from this node. It must have been exported before, with `smeg-cli root export`."""
     return json(daemon.ask("root-forget", {"mesh": mesh}))
 
 
 @router.post("/meshes/{mesh}/grants", response_model=RightsOfNode)
-def grant(daemon: Asked, mesh: Mesh, body: bodies.Granting) -> Response:
+def grant(daemon: DaemonParam, mesh: Mesh, body: bodies.Granting) -> Response:
     """Give a member more rights: to advertise routes, or to be an exit."""
     return json(daemon.ask("grant", {"mesh": mesh, **body.model_dump()}))
 
 
 @router.post("/meshes/{mesh}/revocations", response_model=RightsOfNode)
-def revoke(daemon: Asked, mesh: Mesh, body: bodies.Revoking) -> Response:
+def revoke(daemon: DaemonParam, mesh: Mesh, body: bodies.Revoking) -> Response:
     """Take back what a grant or an invitation allowed a member."""
     return json(daemon.ask("grant", {"mesh": mesh, **body.model_dump(), "revoke": True}))
 
 
 @router.get("/meshes/{mesh}/history", response_model=History)
 def history(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     documents: Annotated[Truth, Query(description="With the signed documents that prove it.")] = False,
 ) -> Response:

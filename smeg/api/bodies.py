@@ -23,8 +23,8 @@ from smeg.api.notations import (
     choice,
 )
 from smeg.api.notations import Alias as AliasText
-from smeg.documents.card import MAX_DESCRIPTION, MAX_TEXT, MAX_TEXTS
 from smeg.documents.certificates import MAX_USES
+from smeg.documents.profile import MAX_DESCRIPTION, MAX_TEXT, MAX_TEXTS
 from smeg.local.mesh_rules import LONGEST_TRIAL
 from smeg.model.new_keys import MAX_OVERLAP
 from smeg.model.static_clients import MOST

@@ -6,8 +6,8 @@ from fastapi import APIRouter, Response
 
 from smeg.api import bodies
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
+from smeg.api.responses import json
 from smeg.cli.configuring import checked, default_config
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
@@ -22,6 +22,6 @@ def configuration() -> Response:
 
 
 @router.post("/configuration/check", response_model=m.Checked)
-def check_configuration(daemon: Asked, body: bodies.ConfigurationText) -> Response:
+def check_configuration(daemon: DaemonParam, body: bodies.ConfigurationText) -> Response:
     """The settings in a configuration file, or all its mistakes. A file of the predecessor is translated."""
     return json(checked(body.text, "text", known_meshes(daemon.socket)))

@@ -66,5 +66,5 @@ def _daemon_of(request: Request) -> Daemon:
     return daemon
 
 
-Asked = Annotated[Daemon, Depends(_daemon_of)]
+DaemonParam = Annotated[Daemon, Depends(_daemon_of)]
 """The type of an operation's parameter that receives the `Daemon`."""

@@ -18,9 +18,9 @@ from starlette.exceptions import HTTPException
 
 from smeg.answers.journal import MAX_EVENTS
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked, Daemon
-from smeg.api.reading import OneMesh
+from smeg.api.daemon import Daemon, DaemonParam
+from smeg.api.read_operations import OneMesh
+from smeg.api.responses import json
 from smeg.cli.program import problem_fields
 from smeg.errors import SmegError
 
@@ -38,7 +38,7 @@ Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past
 
 @router.get("/events", response_model=m.Events)
 def events(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: OneMesh = None,
     last: Last = 100,
     run: Annotated[str | None, Query(max_length=64, description="`run` of an earlier answer.")] = None,
@@ -54,7 +54,7 @@ def events(
     responses={200: {"content": {"text/event-stream": {"schema": {"type": "string"}}}}},
 )
 async def stream(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: OneMesh = None,
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.api.answers import error_response
 from smeg.api.rates import Bucket
+from smeg.api.responses import error_response
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
 

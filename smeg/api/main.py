@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 import click
 
 from smeg import __version__
-from smeg.cli.asking import default_socket
 from smeg.cli.parameters import Whole, seconds
 from smeg.cli.program import report, report_error
+from smeg.cli.settings import default_socket
 from smeg.config.values import inside
 from smeg.edges.system.program import Program
 from smeg.errors import LocalError, SmegError

@@ -8,9 +8,9 @@ from fastapi import APIRouter, Query, Response
 
 from smeg.answers.graph_text import dot, mermaid
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import Name
+from smeg.api.responses import json
 from smeg.cli.graphs import PICTURES, draw, fetch_graph, graph_fields
 
 router = APIRouter()
@@ -21,7 +21,7 @@ _TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg": "ima
 
 @router.get("/graph", response_model=m.Graph, responses={200: {"content": {kind: {} for kind in _TYPES.values()}}})
 def graph(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Annotated[list[Name], Query(default_factory=list, max_length=64, description="Only these meshes.")],
     format: Annotated[Format, Query(description="SVG and PNG are drawn by Graphviz.")] = "json",
 ) -> Response:

@@ -15,10 +15,10 @@ from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
 from smeg.api import bodies
-from smeg.api.answers import json
-from smeg.api.daemon import Asked, Daemon
+from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import WHOLE, Alias, Label, Token
-from smeg.api.reading import Mesh
+from smeg.api.read_operations import Mesh
+from smeg.api.responses import json
 from smeg.cli.inviting import JOIN_TIMEOUT
 from smeg.errors import LocalError, SmegError
 
@@ -110,20 +110,20 @@ router = APIRouter(responses=_ERRORS)
 
 @router.get("/meshes/", response_model=list[OldMesh], include_in_schema=False)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
-def meshes(daemon: Asked) -> Response:
+def meshes(daemon: DaemonParam) -> Response:
     """All meshes with their nodes."""
     known = daemon.ask("list-meshes").get("meshes") or []
     return json([_mesh(daemon, str(row.get("id", ""))) for row in known])
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
-def mesh(daemon: Asked, mesh: Mesh) -> Response:
+def mesh(daemon: DaemonParam, mesh: Mesh) -> Response:
     """A mesh with its nodes."""
     return json(_mesh(daemon, mesh))
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
-def create(daemon: Asked, body: OldCreating) -> Response:
+def create(daemon: DaemonParam, body: OldCreating) -> Response:
     """Make a mesh."""
     _refuse_port(body.port)
     name = body.name or f"mesh-{secrets.token_hex(4)}"
@@ -133,7 +133,7 @@ def create(daemon: Asked, body: OldCreating) -> Response:
 
 
 @router.post("/mesh/join", response_model=OldJoined, name="old_join")
-def join(daemon: Asked, body: OldJoining) -> Response:
+def join(daemon: DaemonParam, body: OldJoining) -> Response:
     """Join a mesh."""
     _refuse_port(body.port)
     if not body.bootstrap.startswith("smeg"):

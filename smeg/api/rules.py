@@ -8,53 +8,53 @@ from fastapi import APIRouter, Query, Response
 
 from smeg.api import bodies
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import Name
-from smeg.api.reading import Mesh
+from smeg.api.read_operations import Mesh
+from smeg.api.responses import json
 
 router = APIRouter()
 
 
 @router.get("/meshes/{mesh}/rules", response_model=m.MeshRules)
-def rules(daemon: Asked, mesh: Mesh) -> Response:
+def rules(daemon: DaemonParam, mesh: Mesh) -> Response:
     """The rules of a mesh, and which members enforce them."""
     return json(daemon.ask("rules", {"mesh": mesh}))
 
 
 @router.post("/meshes/{mesh}/rules/check", response_model=m.CheckedRules)
-def check_rules(daemon: Asked, mesh: Mesh, asked: bodies.RulesText) -> Response:
+def check_rules(daemon: DaemonParam, mesh: Mesh, asked: bodies.RulesText) -> Response:
     """Find mistakes in other rules, and the access that members would gain or lose by them. Nothing is changed."""
     return json(daemon.ask("rules-check", {"mesh": mesh, "text": asked.text}))
 
 
 @router.put("/meshes/{mesh}/rules", response_model=m.AppliedRules)
-def apply_rules(daemon: Asked, mesh: Mesh, asked: bodies.NewRules) -> Response:
+def apply_rules(daemon: DaemonParam, mesh: Mesh, asked: bodies.NewRules) -> Response:
     """Let other rules count. Needs the mesh's admin key on this node."""
     return json(daemon.ask("rules-apply", {"mesh": mesh, **asked.model_dump(exclude_none=True)}))
 
 
 @router.post("/meshes/{mesh}/rules/confirm", response_model=m.AppliedRules)
-def confirm_rules(daemon: Asked, mesh: Mesh) -> Response:
+def confirm_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
     """Keep the rules that are on trial."""
     return json(daemon.ask("rules-confirm", {"mesh": mesh}))
 
 
 @router.post("/meshes/{mesh}/rules/undo", response_model=m.AppliedRules)
-def undo_rules(daemon: Asked, mesh: Mesh) -> Response:
+def undo_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
     """End a trial at once, and bring the former rules back."""
     return json(daemon.ask("rules-undo", {"mesh": mesh}))
 
 
 @router.delete("/meshes/{mesh}/rules", response_model=m.AppliedRules)
-def remove_rules(daemon: Asked, mesh: Mesh) -> Response:
+def remove_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
     """Remove all rules, so that everybody reaches everything."""
     return json(daemon.ask("rules-remove", {"mesh": mesh}))
 
 
 @router.get("/allowed", response_model=m.Allowed)
 def allowed(
-    daemon: Asked,
+    daemon: DaemonParam,
     destination: Annotated[Name, Query(description="A member or a phone.", examples=["tokyo"])],
     source: Annotated[Name | None, Query(description="By default this node.", examples=["paris"])] = None,
     port: Annotated[str, Query(max_length=40, description="Such as `443`, `53/udp` or `ssh`.", examples=["443"])] = "",

@@ -13,7 +13,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from smeg.errors import LocalError
 
 MAX_CONNECTIONS = 64
-ROOM = 56
+CLOSE_IDLE_ABOVE = 56
 """If more connections are open, each new one closes an idle one. So idle connections cannot keep others out."""
 MAX_HEAD = 16 * 1024
 """The most bytes of a request's first line and headers."""
@@ -48,7 +48,7 @@ class Connection(H11Protocol):
         connections = (each for each in self.connections if isinstance(each, Connection))
         open_now = [each for each in connections if not each.transport.is_closing()]
         idle = [each for each in open_now if each is not self and each._is_idle]
-        if len(open_now) > ROOM and idle:
+        if len(open_now) > CLOSE_IDLE_ABOVE and idle:
             min(idle, key=lambda each: (each.cycle is not None, each._opened_at)).transport.close()
 
     def _check_idle(self) -> None:

@@ -8,10 +8,10 @@ from fastapi import APIRouter, Query, Response
 
 from smeg.api import bodies
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import MeshRange, Network
-from smeg.api.reading import Mesh
+from smeg.api.read_operations import Mesh
+from smeg.api.responses import json
 from smeg.cli.sharing import share_network, switch_ipv4
 
 router = APIRouter()
@@ -21,13 +21,13 @@ Range = Annotated[
 
 
 @router.get("/shares", response_model=m.Shares)
-def shares(daemon: Asked) -> Response:
+def shares(daemon: DaemonParam) -> Response:
     """The networks that members share."""
     return json(daemon.ask("shares"))
 
 
 @router.put("/shares", response_model=m.Shares)
-def share(daemon: Asked, asked: bodies.Sharing) -> Response:
+def share(daemon: DaemonParam, asked: bodies.Sharing) -> Response:
     """Let all members reach a network through this host."""
     share_network(daemon.ask, asked.network, asked.site, asked.translate, asked.also_as or "")
     return shares(daemon)
@@ -35,7 +35,7 @@ def share(daemon: Asked, asked: bodies.Sharing) -> Response:
 
 @router.delete("/shares", response_model=m.Shares)
 def unshare(
-    daemon: Asked, network: Annotated[Network, Query(description="A network that this host shares.")]
+    daemon: DaemonParam, network: Annotated[Network, Query(description="A network that this host shares.")]
 ) -> Response:
     """Do not share a network any more."""
     daemon.ask("unshare", {"network": network})
@@ -43,14 +43,14 @@ def unshare(
 
 
 @router.put("/meshes/{mesh}/ipv4", response_model=m.Shares)
-def ask_for_ipv4(daemon: Asked, mesh: Mesh, net: Range = None) -> Response:
+def ask_for_ipv4(daemon: DaemonParam, mesh: Mesh, net: Range = None) -> Response:
     """Give all members IPv4 addresses."""
     switch_ipv4(daemon.ask, mesh, True, net or "")
     return shares(daemon)
 
 
 @router.delete("/meshes/{mesh}/ipv4", response_model=m.Shares)
-def ask_for_none(daemon: Asked, mesh: Mesh) -> Response:
+def ask_for_none(daemon: DaemonParam, mesh: Mesh) -> Response:
     """Take the IPv4 addresses back. Members keep them while anybody shares an IPv4 network or asks for IPv4."""
     switch_ipv4(daemon.ask, mesh, False)
     return shares(daemon)

@@ -13,11 +13,11 @@ from typing import Any
 import click
 import orjson
 
-from smeg.cli.asking import Settings
 from smeg.cli.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, NODE, duration, mesh_argument
 from smeg.cli.program import report, shared_options, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, Cell, local_time, rows_of, show_rows
 from smeg.errors import LocalError
 
@@ -31,7 +31,7 @@ def admin() -> None:
 @admin.command("list")
 @mesh_argument
 @with_settings
-def list_(settings: Settings, mesh: str) -> None:
+def list_(settings: CliSettings, mesh: str) -> None:
     """List the admins of MESH."""
     settings.show(settings.ask("admin-list", {"mesh": mesh}), _show_admins)
 
@@ -56,7 +56,7 @@ def _show_admins(result: Mapping[str, Any]) -> None:
 @mesh_argument
 @click.argument("node", type=NODE)
 @with_settings
-def add(settings: Settings, mesh: str, node: str) -> None:
+def add(settings: CliSettings, mesh: str, node: str) -> None:
     """Make NODE an admin of MESH, with a key of its own.
 
     This needs the root key, which is where MESH was created. On another node, run `smeg-cli root use FILE` first.
@@ -75,7 +75,7 @@ def add(settings: Settings, mesh: str, node: str) -> None:
     help="Also undo what it did in the last TIME, such as 2h, and remove the nodes that it invited.",
 )
 @with_settings
-def remove(settings: Settings, mesh: str, node: str, undo: int | None) -> None:
+def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> None:
     """Take the rights of an admin away from NODE.
 
     It stays a member; `smeg-cli evict` ends that, too. Nothing that it signs from now on counts, and its unused tokens
@@ -96,7 +96,7 @@ def root() -> None:
 @click.argument("file", type=FILE)
 @passphrase_option
 @with_settings
-def export_root(settings: Settings, mesh: str, file: Path, passphrase_file: str | None) -> None:
+def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: str | None) -> None:
     """Save the root key of MESH in an encrypted file.
 
     Keep FILE away from this machine, then run `smeg-cli root forget`.
@@ -136,7 +136,7 @@ def _root_key_in(archive: bytes, mesh: str) -> str:
 @root.command()
 @mesh_argument
 @with_settings
-def forget(settings: Settings, mesh: str) -> None:
+def forget(settings: CliSettings, mesh: str) -> None:
     """Delete the root key of MESH from this node.
 
     It must have been exported. Admins can still invite and evict; only `admin add` needs the root key.
@@ -151,7 +151,7 @@ def forget(settings: Settings, mesh: str) -> None:
 @click.argument("file", type=FILE)
 @passphrase_option
 @with_settings
-def use(settings: Settings, file: Path, passphrase_file: str | None) -> None:
+def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     """Bring the root key in FILE to this node.
 
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.decoding import decode
 from smeg.errors import LocalError
 
@@ -45,7 +45,7 @@ passphrase_option = click.option(
 @passphrase_option
 @config_option
 @with_settings
-def backup(settings: Settings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
+def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Save the keys and meshes of this node in an encrypted file.
 
     smeg-node can keep running. Keep FILE on another machine: without the admin key of a mesh nobody can ever invite or
@@ -69,13 +69,13 @@ def backup(settings: Settings, file: Path, passphrase_file: str | None, config_f
 @passphrase_option
 @config_option
 @with_settings
-def restore(settings: Settings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
+def restore(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Restore the keys and meshes from a backup.
 
     Stop smeg-node first. Its state folder must not contain a mesh. This machine takes the place of the one that the
     backup comes from, which must no longer run smeg-node.
     """
-    from smeg.edges.disk.backup import put_back
+    from smeg.edges.disk.backup import restore_archive
     from smeg.edges.disk.keyfiles import private_folder
     from smeg.edges.disk.lock import StateLock
 
@@ -90,7 +90,7 @@ def restore(settings: Settings, file: Path, passphrase_file: str | None, config_
         hint = "stop it with `smeg-cli service remove`, then run this again"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     with closing(lock):
-        names = put_back(folder, decrypted(sealed, passphrase_file))
+        names = restore_archive(folder, decrypted(sealed, passphrase_file))
     settings.show({"meshes": list(names), "folder": str(folder)}, _restored)
 
 
@@ -101,7 +101,7 @@ def _restored(result: Mapping[str, Any]) -> None:
 
 
 @contextmanager
-def state_archive(settings: Settings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
+def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[tuple[bytes, Callable[[], object]]]:
     """The state as an archive, and a function to call when the backup has been written."""
     try:
         if config_file is not None and settings.socket is None:

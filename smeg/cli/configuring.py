@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.asking import Settings, default_socket
 from smeg.cli.files import PUBLIC, new_file
 from smeg.cli.parameters import output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, with_settings
+from smeg.cli.settings import CliSettings, default_socket
 from smeg.cli.tables import show_rows
 from smeg.decoding import decode
 from smeg.dns_labels import readable
@@ -38,7 +38,7 @@ def config() -> None:
 @config.command()
 @output_option("Write to a new file, not to standard output.")
 @with_settings
-def init(settings: Settings, output: Path | None) -> None:
+def init(settings: CliSettings, output: Path | None) -> None:
     """Print a configuration file that explains every setting."""
     from smeg.config.writing import commented
 
@@ -62,7 +62,7 @@ def _created_message(output: Path) -> str:
 @config.command()
 @click.argument("file", required=False)
 @with_settings
-def check(settings: Settings, file: str | None) -> int:
+def check(settings: CliSettings, file: str | None) -> int:
     """Check FILE for mistakes, and name the line of each.
 
     Without FILE it checks the file that smeg-node reads; with -, standard input. A file of the predecessor of smegmesh

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured, default_config
 from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, Ask, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.tables import Row, clean, coloured, object_of, rows_of
 from smeg.errors import LocalError, Problem, SmegError
 
 if TYPE_CHECKING:
-    from smeg.answers.findings import Daemon, Facts, MeshTest
+    from smeg.answers.findings import DaemonFacts, Facts, MeshTest
     from smeg.config.configuration import Config
 
 GOSSIP_PORT = 51800
@@ -34,7 +34,7 @@ _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "bl
 @click.command()
 @config_option
 @with_settings
-def doctor(settings: Settings, config_file: Path | None) -> int:
+def doctor(settings: CliSettings, config_file: Path | None) -> int:
     """Check this host for problems that affect a mesh.
 
     It checks WireGuard, IPv6, forwarding, ports, the clock, the MTU, the firewall, names and versions, and says how to
@@ -112,7 +112,7 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
 
-def _run_tests(ask: Ask, daemon: Daemon | None) -> tuple[MeshTest, ...]:
+def _run_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...]:
     """Have members of each mesh send packets to this host. Takes five seconds if one of them does not answer."""
     # Slow to import.
     from concurrent.futures import ThreadPoolExecutor
@@ -143,9 +143,9 @@ def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, st
         return default_config(), [(error.problem.message, error.problem.hint)]
 
 
-def _daemon(ask: Ask) -> tuple[Daemon | None, Problem | None, list[str]]:
+def _daemon(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
     """The daemon's description of itself, or the reason why there is none; and the hosts in the members' endpoints."""
-    from smeg.answers.findings import Daemon
+    from smeg.answers.findings import DaemonFacts
 
     try:
         status = ask("status", {"mesh": None})
@@ -157,7 +157,7 @@ def _daemon(ask: Ask) -> tuple[Daemon | None, Problem | None, list[str]]:
     dns_addresses, zones = _texts(dns, "served"), _texts(dns, "zones")
     others = (row for row in members if not row.get("self"))
     ports = {endpoint.rpartition(":")[2] for row in others for endpoint in _texts(row, "endpoints")}
-    daemon = Daemon(
+    daemon = DaemonFacts(
         version=str(status.get("version", "")),
         gossip_port=_port(object_of(status, "gossip")),
         problems=_messages(status, "problems"),

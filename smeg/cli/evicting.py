@@ -8,11 +8,11 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
+from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import NODE, mesh_argument
-from smeg.cli.parting import warn_of_losses, yes_option
 from smeg.cli.polling import poll_until
 from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, names_of, rows_of
 
 APPLY_TIMEOUT = 30.0
@@ -38,7 +38,7 @@ _NOT_APPLIED = {
 )
 @yes_option
 @with_settings
-def evict(settings: Settings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
+def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
     """Remove NODE from MESH permanently, on all members.
 
     This node needs an admin key of the mesh. The command lists the members that NODE admitted, and says which of them
@@ -55,7 +55,7 @@ def evict(settings: Settings, mesh: str, node: str, reason: str, with_guests: bo
     return UNHEALTHY if result.get("waiting") else 0
 
 
-def _await_applied(settings: Settings, mesh: str, tunnels: Iterable[str], began: float) -> dict[str, Any]:
+def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], began: float) -> dict[str, Any]:
     """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
     with the seconds since `began`."""
     deadline = began + settings.timeout_or(APPLY_TIMEOUT)

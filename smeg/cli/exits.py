@@ -9,15 +9,15 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured
-from smeg.cli.granting import granted
+from smeg.cli.granting import try_grant
 from smeg.cli.parameters import NODE
 from smeg.cli.program import Ask, report, shared_options
-from smeg.cli.service import AWAY, open_exit
+from smeg.cli.service import DAEMON_ABSENT, lift_exit_guard
+from smeg.cli.settings import CliSettings
 from smeg.errors import LocalError
 
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
+pass_settings = click.make_pass_decorator(CliSettings, ensure=True)
 
 
 @click.group()
@@ -31,7 +31,7 @@ def exit_() -> None:
 @click.option("--or-direct", is_flag=True, help="Let traffic leave directly while there is no exit.")
 @shared_options
 @pass_settings
-def use(settings: Settings, node: str | None, or_direct: bool) -> None:
+def use(settings: CliSettings, node: str | None, or_direct: bool) -> None:
     """Send the internet traffic of this host through NODE.
 
     Without NODE, all members that are exits share it. While there is no exit, the traffic is blocked. This stays so
@@ -78,7 +78,7 @@ def _used(result: Mapping[str, Any]) -> None:
               help="The configuration file, if smeg-node does not run. Default: the one that it reads.")  # fmt: skip
 @shared_options
 @pass_settings
-def off(settings: Settings, file: Path | None) -> None:
+def off(settings: CliSettings, file: Path | None) -> None:
     """Let the internet traffic of this host leave directly.
 
     This works without smeg-node, too.
@@ -86,7 +86,7 @@ def off(settings: Settings, file: Path | None) -> None:
     try:
         settings.ask("exit", {"use": False})
     except LocalError as error:
-        if error.problem.code not in AWAY:
+        if error.problem.code not in DAEMON_ABSENT:
             raise
         end_use(configured(file).state_dir)
     settings.show({"off": True}, lambda _: report("done", "internet traffic leaves this host directly"))
@@ -96,7 +96,7 @@ def off(settings: Settings, file: Path | None) -> None:
 @click.option("--stop", is_flag=True, help="Be no exit any more.")
 @shared_options
 @pass_settings
-def offer(settings: Settings, stop: bool) -> None:
+def offer(settings: CliSettings, stop: bool) -> None:
     """Let the other members reach the internet through this host.
 
     They cannot reach the other machines in this host's own networks. This stays so after a reboot.
@@ -115,7 +115,9 @@ def offer_exit(ask: Ask) -> None:
     if not meshes:
         raise LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
     node = str(ask("status", {})["node"])
-    refused = [mesh for mesh in meshes if not mesh["may_offer"] and not granted(ask, str(mesh["id"]), node, exit_=True)]
+    refused = [
+        mesh for mesh in meshes if not mesh["may_offer"] and not try_grant(ask, str(mesh["id"]), node, exit_=True)
+    ]
     if len(refused) == len(meshes):
         hint = f"run `smeg-cli grant {refused[0]['name']} {node[:12]} --exit` on an admin's machine, then this again"
         raise LocalError("exit-not-allowed", "this node may not be an exit yet", hint)
@@ -129,7 +131,7 @@ def _offered(result: Mapping[str, Any]) -> None:
 
 def warn_of_block(error: LocalError) -> None:
     """Say that internet traffic may be blocked. `error` is that of a request: if smeg-node runs, it says so itself."""
-    if error.problem.code not in AWAY:
+    if error.problem.code not in DAEMON_ABSENT:
         return
     # Slow to import.
     from smeg.edges.wireguard.exit_guard import blocks
@@ -149,4 +151,4 @@ def end_use(folder: Path) -> None:
             "needs-root", "smeg-node is not running, and only root can change this host", "run this as root"
         )
     write_switch(folder, read_switch(folder).turned({"use": False}))
-    open_exit(folder)
+    lift_exit_guard(folder)

@@ -16,12 +16,12 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import address, duration, mesh_argument
 from smeg.cli.program import Ask, report, shared_options
 from smeg.cli.qr import qr_code
+from smeg.cli.settings import CliSettings
 from smeg.device.wg_quick import static_client, wg_quick
 from smeg.dns_labels import spelt
 from smeg.errors import LocalError, RemoteError
@@ -53,9 +53,9 @@ from smeg.errors import LocalError, RemoteError
     help="The configuration file, to find the private key. Default: the one that smeg-node reads.",
 )
 @shared_options
-@click.make_pass_decorator(Settings, ensure=True)
+@click.make_pass_decorator(CliSettings, ensure=True)
 def export(
-    settings: Settings,
+    settings: CliSettings,
     mesh: str,
     output: Path | None,
     with_private_key: bool,
@@ -92,7 +92,7 @@ def export(
 
 
 def _export_static(
-    settings: Settings,
+    settings: CliSettings,
     mesh: str,
     name: str,
     expires: int | None,
@@ -101,7 +101,7 @@ def _export_static(
     qr: bool,
 ) -> None:
     to_file = output is not None and str(output) != "-"
-    if not to_file and not qr and settings.machine is None and sys.stdout.isatty():
+    if not to_file and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
     draw = qr_code() if qr else None
     with new_file(output, PRIVATE) if output is not None and to_file else nullcontext() as write:
@@ -114,11 +114,11 @@ def _export_static(
             {**device, "file": str(output)},
             lambda _: report("done", f"{name} is now in {mesh}; its configuration is in {output}"),
         )
-    elif settings.machine is not None:
+    elif settings.machine_format is not None:
         settings.write({**device, "configuration": text})
     elif draw is None:
         click.echo(text, nl=False)
-    if draw is not None and settings.machine is None:
+    if draw is not None and settings.machine_format is None:
         draw(text)
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
 
@@ -166,8 +166,8 @@ def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]
 @mesh_argument
 @click.argument("name")
 @shared_options
-@click.make_pass_decorator(Settings, ensure=True)
-def delete_static(settings: Settings, mesh: str, name: str) -> None:
+@click.make_pass_decorator(CliSettings, ensure=True)
+def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
     result = settings.ask("delete-static", {"mesh": mesh, "name": spelt(name)})
     settings.show(result, lambda _: report("done", f"{name} is no longer in {mesh}"))

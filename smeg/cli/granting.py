@@ -7,9 +7,9 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.parameters import NODE, mesh_argument, name, prefix
 from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.errors import LocalError
 
 
@@ -23,7 +23,7 @@ from smeg.errors import LocalError
 @click.option("--tag", "tags", type=name, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
 @with_settings
 def grant(
-    settings: Settings,
+    settings: CliSettings,
     mesh: str,
     node: str,
     prefixes: tuple[str, ...],
@@ -50,7 +50,7 @@ def grant(
 @click.option("--tag", "tags", type=name, multiple=True, help="A tag to remove; this applies at once.")
 @with_settings
 def revoke(
-    settings: Settings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]
+    settings: CliSettings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]
 ) -> None:
     """Take back what `grant` or `invite` allowed a member.
 
@@ -62,7 +62,7 @@ def revoke(
     _change(settings, {**arguments, **({"tags": list(tags)} if tags else {})})
 
 
-def granted(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
+def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
     """Try to grant rights to a node. Returns whether that worked; it does only if this node is an admin."""
     try:
         ask("grant", {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": None})
@@ -71,7 +71,7 @@ def granted(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_:
     return True
 
 
-def _change(settings: Settings, arguments: Mapping[str, Any]) -> None:
+def _change(settings: CliSettings, arguments: Mapping[str, Any]) -> None:
     settings.show(settings.ask("grant", arguments), _show_rights)
 
 

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from smeg.cli.asking import MACHINES, Settings
 from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.settings import MACHINES, CliSettings
 from smeg.cli.tables import rows_of
 from smeg.errors import LocalError
 
@@ -34,7 +34,7 @@ around their mesh."""
 @click.argument("meshes", type=MESH, metavar="[MESH]...", nargs=-1)
 @output_option("Write to a file, not to standard output.")
 @partial(with_settings, formats=(*TEXTS, *PICTURES, *MACHINES))
-def get_graph(settings: Settings, meshes: tuple[str, ...], output: Path | None) -> None:
+def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 
     Without --format, the ending of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
@@ -45,7 +45,7 @@ def get_graph(settings: Settings, meshes: tuple[str, ...], output: Path | None) 
 
     kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _kind_of(output)
     graph = fetch_graph(settings.ask, meshes)
-    if settings.machine is not None:
+    if settings.machine_format is not None:
         settings.write(graph_fields(graph))
         return
     text = mermaid(graph) if kind == "mermaid" else dot(graph)

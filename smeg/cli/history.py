@@ -10,10 +10,10 @@ from typing import Any
 import click
 import orjson
 
-from smeg.cli.asking import Settings
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import MESH, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, Cell, local_time, show_rows
 from smeg.errors import LocalError
 
@@ -28,7 +28,7 @@ KIND = "history"
 @click.option("--verify", "source", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
               help="Read and check such a file instead; this needs no smeg-node.")  # fmt: skip
 @with_settings
-def history(settings: Settings, mesh: str | None, target: Path | None, source: Path | None) -> int:
+def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
     """List who was admitted, changed, evicted or made admin.
 
     Each line says when it happened, and who signed it. For each node, only the latest entry of each kind is kept.
@@ -37,7 +37,7 @@ def history(settings: Settings, mesh: str | None, target: Path | None, source: P
     if source is not None:
         if target is not None:
             raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
-        result = verified(source, mesh)
+        result = verify_history(source, mesh)
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
         result = settings.ask("history", {"mesh": mesh, **({"documents": True} if target is not None else {})})
@@ -50,12 +50,12 @@ def history(settings: Settings, mesh: str | None, target: Path | None, source: P
     return UNHEALTHY if result.get("missing") or result.get("invalid") else 0
 
 
-def verified(source: Path, mesh: str | None) -> dict[str, Any]:
+def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
     """The history in a file. All signatures are verified up to the root key of the mesh. Raises `LocalError`."""
     # Slow to import.
     from smeg.documents.keys import from_base64
     from smeg.documents.verifier import Verifier
-    from smeg.membership.history import told
+    from smeg.membership.history import history_as_json
     from smeg.membership.ledger import Ledger
 
     try:
@@ -72,7 +72,7 @@ def verified(source: Path, mesh: str | None) -> dict[str, Any]:
     wall = int(time.time())
     waiting = ledger.take(documents, wall).waiting
     invalid = len(ledger.take(waiting, wall).waiting) + sum(ledger.intake.refused.values())
-    return {**told(ledger), "invalid": invalid}
+    return {**history_as_json(ledger), "invalid": invalid}
 
 
 def _show_history(result: Mapping[str, Any]) -> None:

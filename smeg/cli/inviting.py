@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
-from smeg.cli.asking import Settings, default_socket
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import Whole, duration, mesh_argument, name, one_of, output_option, prefix
 from smeg.cli.program import Ask, report, shared_options
 from smeg.cli.qr import qr_code
+from smeg.cli.settings import CliSettings, default_socket
 from smeg.cli.tables import rows_of
 from smeg.cli.tokens import read_token
 from smeg.errors import LocalError, RemoteError
@@ -71,7 +71,7 @@ def invite(
     On the other machine, run `smeg-cli up CODE` or `smeg-cli up FILE`. Anyone with the token can join, so keep it
     secret.
     """
-    settings = context.ensure_object(Settings)
+    settings = context.ensure_object(CliSettings)
     rights = {"role": role, "prefixes": list(prefixes), "exit": exit_, **({"tags": list(tags)} if tags else {})}
     if as_code:
         given = (context.get_parameter_source(name) for name in ("uses", "expires", "output"))
@@ -99,11 +99,11 @@ def _new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
-def _show_code(settings: Settings, mesh: str, rights: Mapping[str, Any], qr: bool) -> None:
+def _show_code(settings: CliSettings, mesh: str, rights: Mapping[str, Any], qr: bool) -> None:
     draw = qr_code() if qr else None
     code = new_code(settings.ask, mesh, rights, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS}, lambda _: click.echo(str(code)))
-    if settings.machine is None:
+    if settings.machine_format is None:
         if draw is not None:
             draw(str(code))
         report("next", f"on the other machine: smeg-cli up {code}")
@@ -117,21 +117,21 @@ def new_code(ask: Ask, mesh: str, rights: Mapping[str, Any], control: Path | Non
     the control socket of smeg-node: everybody who may use it can create codes at the same time. Raises `LocalError`."""
     # Slow to import.
     from smeg.documents.endpoints import is_private, parse_endpoint
-    from smeg.edges.serving.code_client import offer, open_at_router
+    from smeg.edges.serving.code_client import offer_token, open_at_router
     from smeg.edges.serving.control_group import group_of
-    from smeg.local.codes import Code, best_place, inner_place
+    from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
 
     token = _new_token(ask, {"mesh": mesh, "uses": 1, "expires": _TOKEN_SECONDS, **rights})
     rows = rows_of(ask("members", {"mesh": mesh}), "members")
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
-    endpoint = best_place(endpoints)
+    endpoint = easiest_endpoint(endpoints)
     if endpoint is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
-    inner = inner_place(endpoints, endpoint)
+    inner = lan_endpoint(endpoints, endpoint)
     own = inner or endpoint
-    number, words = offer(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
+    number, words = offer_token(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
     if is_private(own.host) and _uses_port_mapping(ask) and (outer := open_at_router(own.port)) is not None:
         return Code(number, words, outer, own)
     return Code(number, words, endpoint, inner)
@@ -153,7 +153,7 @@ def private_address_note(ask: Ask, code: Code) -> str:
     # Slow to import.
     from smeg.documents.endpoints import is_private
 
-    host, port = code.place.host, code.place.port
+    host, port = code.endpoint.host, code.endpoint.port
     if not is_private(host):
         return ""
     gossip = (ask("status", {}).get("gossip") or {}).get("port")
@@ -181,17 +181,17 @@ def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
     if isinstance(invitation, str):
         return {"token": invitation}
     # Slow to import.
-    from smeg.edges.serving.code_client import fetch
+    from smeg.edges.serving.code_client import fetch_token
 
     # A code works only once, so check first that the daemon runs.
     ask("status", {})
-    token, endpoint = fetch(invitation)
+    token, endpoint = fetch_token(invitation)
     return {"token": token, "given_at": str(endpoint)}
 
 
 def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
     """Whether one of these members created a code."""
-    hosts = {endpoint.host for endpoint in code.places}
+    hosts = {endpoint.host for endpoint in code.dial_endpoints}
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
     return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)

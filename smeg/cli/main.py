@@ -14,10 +14,10 @@ import click
 from smeg import __version__
 from smeg.cli import names, sharing, views
 from smeg.cli.admins import admin, root
-from smeg.cli.asking import Settings
 from smeg.cli.backups import backup, restore
 from smeg.cli.clock_check import report_clock
 from smeg.cli.configuring import config
+from smeg.cli.connectivity import converge, ping
 from smeg.cli.doctor import doctor
 from smeg.cli.evicting import evict
 from smeg.cli.exits import exit_, warn_of_block
@@ -26,14 +26,14 @@ from smeg.cli.granting import grant, revoke
 from smeg.cli.graphs import get_graph
 from smeg.cli.history import history
 from smeg.cli.inviting import JOIN_TIMEOUT, invite, join_arguments, read_invitation
+from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument, one_of
-from smeg.cli.parting import warn_of_losses, yes_option
 from smeg.cli.program import UNHEALTHY, Program, report, shared_options, with_settings
 from smeg.cli.queries import query_mesh
-from smeg.cli.reaching import converge, ping
 from smeg.cli.rekeying import rotate_key
 from smeg.cli.rules import allowed, rules
 from smeg.cli.service import service
+from smeg.cli.settings import CliSettings
 from smeg.cli.shells import completion, manual
 from smeg.cli.tokens_of_mesh import cancel_token, list_tokens
 from smeg.cli.up import up
@@ -84,7 +84,7 @@ main.add_command(exit_, "exit")
 @click.option("--ipv4", type=sharing.mesh_range_or_none, metavar="RANGE|none",
               help="The IPv4 network of the members, such as 10.20.0.0/16. Default: an unused one.")  # fmt: skip
 @with_settings
-def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
+def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:
     """Create a mesh with this node as its first member.
 
     This node gets its admin key, and so can invite and evict others.
@@ -97,7 +97,7 @@ def new_mesh(settings: Settings, name: str, ipv4: str | None) -> None:
 @main.command("join-mesh")
 @click.argument("file", required=False)
 @with_settings
-def join_mesh(settings: Settings, file: str | None) -> None:
+def join_mesh(settings: CliSettings, file: str | None) -> None:
     """Join a mesh with the token in FILE.
 
     With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. Instead of FILE
@@ -112,7 +112,7 @@ def join_mesh(settings: Settings, file: str | None) -> None:
 @mesh_argument
 @yes_option
 @with_settings
-def leave_mesh(settings: Settings, mesh: str, yes: bool) -> None:
+def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
     """Leave MESH and remove its interface from this node.
 
     The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
@@ -130,7 +130,7 @@ def _show_left(mesh: str, result: Mapping[str, Any]) -> None:
 
 @main.command("list-meshes")
 @with_settings
-def list_meshes(settings: Settings) -> None:
+def list_meshes(settings: CliSettings) -> None:
     """List the meshes that this node is in."""
     settings.show(settings.ask("list-meshes", {}), views.meshes)
 
@@ -140,7 +140,7 @@ def list_meshes(settings: Settings) -> None:
 @click.option("--state", "states", type=one_of(["alive", "daemon-down", "pruned", "quarantined"]), multiple=True,
               help="Show only members in this state; can be repeated.")  # fmt: skip
 @with_settings
-def members(settings: Settings, mesh: str, states: tuple[str, ...]) -> None:
+def members(settings: CliSettings, mesh: str, states: tuple[str, ...]) -> None:
     """List the members of MESH and their state.
 
     The state is what this node sees; other members may see another.
@@ -154,7 +154,7 @@ def members(settings: Settings, mesh: str, states: tuple[str, ...]) -> None:
 @click.option("--without", type=NODE, multiple=True, metavar="NODE",
               help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
 @with_settings
-def plan(settings: Settings, mesh: str, without: tuple[str, ...]) -> None:
+def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
     """Show the interface of MESH and pending changes to it."""
     hypothetical = {"without": list(without)} if without else {}
     settings.show(settings.ask("plan", {"mesh": mesh, **hypothetical}), views.changes if without else views.plan)
@@ -164,7 +164,7 @@ def plan(settings: Settings, mesh: str, without: tuple[str, ...]) -> None:
 @click.argument("mesh", type=MESH, required=False)
 @click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
 @with_settings
-def routes(settings: Settings, mesh: str | None, offered: bool) -> None:
+def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
     """List the routes that members advertise, and which are used."""
     result = settings.ask("routes", {"mesh": mesh})
     settings.show(result, views.offers if offered else views.routes)
@@ -175,7 +175,7 @@ def routes(settings: Settings, mesh: str | None, offered: bool) -> None:
 @click.argument("destination", type=NODE)
 @click.option("--port", help="Show whether the rules allow this port, such as 443, 53/udp or ssh.")
 @with_settings
-def why(settings: Settings, source: str | None, destination: str, port: str | None) -> None:
+def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
     """Explain how packets reach a member or an address.
 
     For each hop it says which rule chose it. With --port or SOURCE, it says instead which of the mesh's rules lets
@@ -189,7 +189,7 @@ def why(settings: Settings, source: str | None, destination: str, port: str | No
 
 @main.command()
 @with_settings
-def reload(settings: Settings) -> None:
+def reload(settings: CliSettings) -> None:
     """Apply a changed configuration without dropping tunnels.
 
     The command lists what changed, and which settings need a restart of smeg-node. If the file has a mistake, nothing
@@ -208,7 +208,7 @@ def _show_reloaded(result: Mapping[str, Any]) -> None:
 @main.command()
 @click.argument("mesh", type=MESH, required=False)
 @with_settings
-def status(settings: Settings, mesh: str | None) -> int:
+def status(settings: CliSettings, mesh: str | None) -> int:
     """Show whether smeg-node and its meshes are healthy.
 
     The exit status is 3 if they are not.
@@ -224,7 +224,7 @@ def status(settings: Settings, mesh: str | None) -> int:
 
 @main.command()
 @with_settings
-def metrics(settings: Settings) -> None:
+def metrics(settings: CliSettings) -> None:
     """Print the metrics of smeg-node as Prometheus gets them.
 
     `smeg-cli manual metrics` explains each one.

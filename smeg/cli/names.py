@@ -7,9 +7,9 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.parameters import Whole, mesh_argument, one_of
 from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.dns_labels import spelt
 
 _PROTOCOL = one_of(["tcp", "udp"])
@@ -19,7 +19,7 @@ _PROTOCOL = one_of(["tcp", "udp"])
 @mesh_argument
 @click.argument("alias")
 @with_settings
-def put_alias(settings: Settings, mesh: str, alias: str) -> None:
+def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
     """Give this node a second name in MESH.
 
     An empty ALIAS ('') removes it. An alias has 1 to 63 letters, digits and hyphens. It also works in DNS, as
@@ -37,7 +37,7 @@ def put_alias(settings: Settings, mesh: str, alias: str) -> None:
 @mesh_argument
 @click.argument("text")
 @with_settings
-def put_description(settings: Settings, mesh: str, text: str) -> None:
+def put_description(settings: CliSettings, mesh: str, text: str) -> None:
     """Describe this node in one line for other members.
 
     An empty TEXT ('') removes the description. The limit is 256 bytes.
@@ -57,7 +57,7 @@ def put_description(settings: Settings, mesh: str, text: str) -> None:
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True)
 @click.option("--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for DNS; can be repeated.")
 @with_settings
-def set_service(settings: Settings, mesh: str, name: str, port: int, protocol: str, texts: tuple[str, ...]) -> None:
+def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol: str, texts: tuple[str, ...]) -> None:
     """Announce a service on this node, such as http.
 
     Other members find it in DNS as _NAME._tcp.ALIAS.MESH.smeg. A service that is already announced is replaced. A node
@@ -73,13 +73,13 @@ def set_service(settings: Settings, mesh: str, name: str, port: int, protocol: s
 @click.argument("name")
 @click.option("--protocol", type=_PROTOCOL, help="Withdraw only this one. Default: both.")
 @with_settings
-def delete_service(settings: Settings, mesh: str, name: str, protocol: str | None) -> None:
+def delete_service(settings: CliSettings, mesh: str, name: str, protocol: str | None) -> None:
     """Withdraw a service that this node has announced."""
     arguments = {"mesh": mesh, "name": name, **({"protocol": protocol} if protocol else {})}
     _change(settings, "delete-service", arguments, f"{name.lower()} is no longer announced to {mesh}")
 
 
-def _change(settings: Settings, command: str, arguments: Mapping[str, Any], message: str) -> None:
+def _change(settings: CliSettings, command: str, arguments: Mapping[str, Any], message: str) -> None:
     result = settings.ask(command, arguments)
     settings.show(result, lambda _: report("done", message))
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import click
 
 from smeg import notation
-from smeg.cli.asking import Settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, rows_of
 from smeg.dns_labels import WORDS, label
 from smeg.errors import LocalError, SmegError
@@ -157,7 +157,7 @@ class KnownName(click.types.StringParamType):
         # Slow to import.
         from click.shell_completion import CompletionItem
 
-        settings = ctx.find_object(Settings) or Settings()
+        settings = ctx.find_object(CliSettings) or CliSettings()
         try:
             if self._command == "members":
                 meshes = [str(ctx.params["mesh"])] if ctx.params.get("mesh") else _names(settings, "list-meshes", {})
@@ -171,7 +171,7 @@ class KnownName(click.types.StringParamType):
         return [CompletionItem(name) for name in plain if name.startswith(incomplete)][:_MAX_COMPLETIONS]
 
 
-def _names(settings: Settings, command: str, arguments: dict[str, str], rows: str = "meshes") -> list[str]:
+def _names(settings: CliSettings, command: str, arguments: dict[str, str], rows: str = "meshes") -> list[str]:
     return [str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT), rows)]
 
 
@@ -200,13 +200,13 @@ def mesh_argument(command: _F) -> _F:
 
     @wraps(command)
     def with_mesh(*args: Any, mesh: str | None, **kwargs: Any) -> Any:
-        settings = click.get_current_context().ensure_object(Settings)
+        settings = click.get_current_context().ensure_object(CliSettings)
         return command(*args, mesh=only_mesh(settings) if mesh is None else mesh, **kwargs)
 
     return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
-def only_mesh(settings: Settings) -> str:
+def only_mesh(settings: CliSettings) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
     meshes = rows_of(settings.ask("list-meshes", {}), "meshes")
     names = [str(mesh.get("name")) for mesh in meshes]
@@ -225,7 +225,7 @@ def only_mesh(settings: Settings) -> str:
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
-def eviction_message(settings: Settings) -> str | None:
+def eviction_message(settings: CliSettings) -> str | None:
     """The message from `status` if this node was evicted from a mesh, or if another machine has taken its place, and it
     has not joined a mesh again."""
     problems = rows_of(settings.ask("status", {}), "problems")

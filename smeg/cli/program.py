@@ -20,11 +20,11 @@ from typing import Any, NoReturn, TypeVar
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from smeg.cli.asking import FORMATS, MACHINES, Settings, write_json, write_yaml
 from smeg.cli.old_names import modernised
 from smeg.cli.parameters import one_of, seconds
 from smeg.cli.sections import Sections
-from smeg.cli.tables import tell
+from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
+from smeg.cli.tables import print_labelled
 from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
 from smeg.errors import Problem, SmegError
 from smeg.moved import departed
@@ -63,7 +63,7 @@ Ask = Callable[[str, Mapping[str, Any]], dict[str, Any]]
 
 
 def _store_option(context: click.Context, parameter: click.Parameter, value: object) -> None:
-    settings = context.ensure_object(Settings)
+    settings = context.ensure_object(CliSettings)
     if value not in (None, False) and parameter.name is not None:
         setattr(settings, parameter.name, value)
 
@@ -86,7 +86,7 @@ def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
 
 def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS) -> Callable[..., Any]:
     """Gives a command the `shared_options`, and passes their values as its first argument."""
-    return shared_options(click.make_pass_decorator(Settings, ensure=True)(command), formats)
+    return shared_options(click.make_pass_decorator(CliSettings, ensure=True)(command), formats)
 
 
 class Program(Sections):
@@ -178,7 +178,7 @@ def _problem(error: Exception) -> tuple[Problem, int]:
 
 def report(label: str, text: str) -> None:
     """Print `label: text` on standard error. `text` may contain any characters."""
-    tell(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
+    print_labelled(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
 
 
 def report_error(problem: Problem) -> None:

@@ -13,9 +13,9 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import TABLE, Settings, write_json
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
+from smeg.cli.settings import TABLE, CliSettings, write_json
 from smeg.cli.tables import clean, rows_of, show_table
 from smeg.errors import LocalError
 
@@ -63,7 +63,7 @@ def search(expression: str, members: list[Any]) -> Any:
 @mesh_argument
 @click.argument("expression")
 @with_settings
-def query_mesh(settings: Settings, mesh: str, expression: str) -> None:
+def query_mesh(settings: CliSettings, mesh: str, expression: str) -> None:
     """Query the members with a JMESPath expression.
 
     The input is the list `members` of `smeg-cli members MESH --json`, and the output is JSON unless --format says
@@ -74,7 +74,7 @@ def query_mesh(settings: Settings, mesh: str, expression: str) -> None:
     result = search(expression, rows_of(settings.ask("members", {"mesh": mesh}), "members"))
     if settings.format == TABLE and not settings.json:
         _show_result(result)
-    elif settings.machine is not None:
+    elif settings.machine_format is not None:
         settings.write(result)
     else:
         write_json(result)

@@ -8,11 +8,11 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
+from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.parameters import duration_or_zero, mesh_argument
 from smeg.cli.polling import poll_until
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.reaching import MAX_PINGED, ping_all
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import local_time, rows_of
 from smeg.errors import LocalError
 
@@ -28,7 +28,7 @@ _PING_TIMEOUT = 1.0
 @click.option("--end-old", is_flag=True,
               help="Keep the present key, and end the overlap of an earlier `rotate-key` now.")  # fmt: skip
 @with_settings
-def rotate_key(settings: Settings, mesh: str, overlap: int, end_old: bool) -> int:
+def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) -> int:
     """Replace this node's WireGuard key in MESH.
 
     The address is derived from the key, so this node gets a new one. Names resolve to the new address, and the old one
@@ -50,7 +50,9 @@ def rotate_key(settings: Settings, mesh: str, overlap: int, end_old: bool) -> in
     return UNHEALTHY if silent and not reached else 0
 
 
-def _await_new_address(settings: Settings, mesh: str, answer: Mapping[str, Any], deadline: float) -> Mapping[str, Any]:
+def _await_new_address(
+    settings: CliSettings, mesh: str, answer: Mapping[str, Any], deadline: float
+) -> Mapping[str, Any]:
     """Wait until this node has its new address. Returns the mesh's row of `list-meshes`. Raises `LocalError`."""
     for _ in poll_until(deadline):
         for row in rows_of(settings.ask("list-meshes", {}), "meshes"):
@@ -61,7 +63,7 @@ def _await_new_address(settings: Settings, mesh: str, answer: Mapping[str, Any],
     raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
 
 
-def _await_end(settings: Settings, mesh: str, answer: Mapping[str, Any], deadline: float) -> None:
+def _await_end(settings: CliSettings, mesh: str, answer: Mapping[str, Any], deadline: float) -> None:
     """Wait until this node has a certificate without its old key. Raises `LocalError`."""
     for _ in poll_until(deadline):
         rows = rows_of(settings.ask("members", {"mesh": mesh}), "members")
@@ -71,7 +73,7 @@ def _await_end(settings: Settings, mesh: str, answer: Mapping[str, Any], deadlin
     raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
 
 
-def _ping_members(settings: Settings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
+def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
     """Ping some living members until all of them answer. Returns the names that answered, and the others."""
     rows = rows_of(settings.ask("members", {"mesh": mesh, "state": ["alive"]}), "members")
     others = [row for row in rows if row.get("self") is not True][:MAX_PINGED]

@@ -11,15 +11,15 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import read_text
 from smeg.cli.parameters import duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options
-from smeg.cli.tables import Cell, clean, rows_of, show_rows, tell
+from smeg.cli.settings import CliSettings
+from smeg.cli.tables import Cell, clean, print_labelled, rows_of, show_rows
 from smeg.decoding import UNDECODED
 from smeg.errors import LocalError
 
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
+pass_settings = click.make_pass_decorator(CliSettings, ensure=True)
 _EXAMPLE = """\
 # Who may reach whom. `smeg-cli manual rules` explains everything.
 # groups:
@@ -45,7 +45,7 @@ def rules() -> None:
 @click.argument("file", type=click.Path(allow_dash=True))
 @shared_options
 @pass_settings
-def check(settings: Settings, mesh: str, file: str) -> int:
+def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Find mistakes in the rules in FILE, with their lines. Nothing is changed."""
     found = settings.ask("rules-check", {"mesh": mesh, "text": _text_of(file)})
     settings.show(found, lambda _: _mistakes(file, found))
@@ -60,7 +60,7 @@ def check(settings: Settings, mesh: str, file: str) -> int:
 @click.argument("file", type=click.Path(allow_dash=True))
 @shared_options
 @pass_settings
-def diff(settings: Settings, mesh: str, file: str) -> int:
+def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Show what the rules in FILE would change, and for whom. Nothing is changed."""
     found = settings.ask("rules-check", {"mesh": mesh, "text": _text_of(file)})
     settings.show(found, lambda _: _difference(file, found))
@@ -75,7 +75,7 @@ def diff(settings: Settings, mesh: str, file: str) -> int:
 @click.option("--yes", is_flag=True, help="Do not ask, even if the rules allow nothing.")
 @shared_options
 @pass_settings
-def apply(settings: Settings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
+def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Let the rules in FILE count for all members. This needs an admin.
 
     It first shows what changes for whom, and names the members that cannot enforce rules.
@@ -83,12 +83,12 @@ def apply(settings: Settings, mesh: str, file: str, trial: int | None, replace: 
     return _apply(settings, mesh, file, _text_of(file), trial, replace, yes)
 
 
-def _apply(settings: Settings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool) -> int:
+def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool) -> int:
     found = settings.ask("rules-check", {"mesh": mesh, "text": text})
     if found["mistakes"]:
         settings.show(found, lambda _: _mistakes(name, found))
         return UNHEALTHY
-    if settings.machine is None:
+    if settings.machine_format is None:
         _mistakes(name, found)
         _changes(found)
     for row in found["unable"]:
@@ -120,7 +120,7 @@ def _applied(result: Mapping[str, Any]) -> None:
 @click.option("--confirm", "trial", type=duration, metavar="DURATION", help=TRIAL)
 @shared_options
 @pass_settings
-def edit(settings: Settings, mesh: str, trial: int | None) -> int:
+def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     """Change the rules in your editor, and apply them. This needs an admin."""
     before = settings.ask("rules", {"mesh": mesh}).get("text") or _EXAMPLE
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
@@ -150,7 +150,7 @@ def edit(settings: Settings, mesh: str, trial: int | None) -> int:
 @mesh_argument
 @shared_options
 @pass_settings
-def confirm(settings: Settings, mesh: str) -> None:
+def confirm(settings: CliSettings, mesh: str) -> None:
     """Keep the rules that `apply --confirm` has put on trial."""
     settings.show(settings.ask("rules-confirm", {"mesh": mesh}), lambda _: report("done", "the rules stay"))
 
@@ -159,7 +159,7 @@ def confirm(settings: Settings, mesh: str) -> None:
 @mesh_argument
 @shared_options
 @pass_settings
-def undo(settings: Settings, mesh: str) -> None:
+def undo(settings: CliSettings, mesh: str) -> None:
     """End a trial at once, and bring the former rules back."""
     settings.show(settings.ask("rules-undo", {"mesh": mesh}), lambda _: report("done", "the former rules are back"))
 
@@ -168,7 +168,7 @@ def undo(settings: Settings, mesh: str) -> None:
 @mesh_argument
 @shared_options
 @pass_settings
-def remove(settings: Settings, mesh: str) -> None:
+def remove(settings: CliSettings, mesh: str) -> None:
     """Remove all rules, so that everybody reaches everything again."""
     answer = settings.ask("rules-remove", {"mesh": mesh})
     settings.show(answer, lambda _: report("done", NO_RULES))
@@ -178,7 +178,7 @@ def remove(settings: Settings, mesh: str) -> None:
 @mesh_argument
 @shared_options
 @pass_settings
-def show(settings: Settings, mesh: str) -> None:
+def show(settings: CliSettings, mesh: str) -> None:
     """Print the rules, in the form that `apply` reads."""
     found = settings.ask("rules", {"mesh": mesh})
     text = found["text"]
@@ -197,7 +197,7 @@ def _text(text: str | None) -> None:
 @mesh_argument
 @shared_options
 @pass_settings
-def status(settings: Settings, mesh: str) -> int:
+def status(settings: CliSettings, mesh: str) -> int:
     """Show which members enforce the newest rules."""
     found = settings.ask("rules", {"mesh": mesh})
     settings.show(found, _status)
@@ -207,23 +207,29 @@ def status(settings: Settings, mesh: str) -> int:
 
 def _status(found: Mapping[str, Any]) -> None:
     if found["text"] is None:
-        tell("note", NO_RULES, "yellow")
+        print_labelled("note", NO_RULES, "yellow")
         return
     rows = rows_of(found, "members")
     enforcing = sum(row["state"] == "enforced" for row in rows)
-    tell(
+    print_labelled(
         "done",
         f"{enforcing} of {len(rows)} members enforce version {found['version']}, signed by {found['by']}",
         "green",
     )
     if found["trial_until"]:
-        tell("next", "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `rules undo`", "cyan")
+        print_labelled(
+            "next", "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `rules undo`", "cyan"
+        )
     for name in found["lost_by"]:
-        tell("note", f"{name} signed version {found['version']} at the same time; those rules do not count", "yellow")
+        print_labelled(
+            "note", f"{name} signed version {found['version']} at the same time; those rules do not count", "yellow"
+        )
     for name in found["gone"]:
-        tell("note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow")
+        print_labelled(
+            "note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow"
+        )
     for sentence in found["unproven"]:
-        tell("note", sentence, "yellow")
+        print_labelled("note", sentence, "yellow")
     columns: dict[str, Cell] = {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}
     if late := [row for row in rows if row["state"] != "enforced"]:
         show_rows(late, columns, ("PROBLEM",))
@@ -232,7 +238,7 @@ def _status(found: Mapping[str, Any]) -> None:
 def _mistakes(file: str, found: Mapping[str, Any]) -> None:
     for key, label, colour in (("mistakes", "problem", "red"), ("warnings", "warning", "yellow")):
         for row in found[key]:
-            tell(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
+            print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
 
 
 def _text_of(file: str) -> str:
@@ -266,10 +272,10 @@ def allowed(result: Mapping[str, Any]) -> None:
     """Print whether the rules allow a connection, and why."""
     pair, reached = f"{result['from']} to {result['to']}", f"{result['from']} reaches {result['services']} there"
     if not result["version"]:
-        tell("allowed", f"{pair}, because {result['mesh']} has no rules", "green")
+        print_labelled("allowed", f"{pair}, because {result['mesh']} has no rules", "green")
     elif result["allowed"]:
-        tell("allowed", f"{pair}, by line {result['line']} of the rules: {clean(result['rule'])}", "green")
-        tell("note", reached, "cyan")
+        print_labelled("allowed", f"{pair}, by line {result['line']} of the rules: {clean(result['rule'])}", "green")
+        print_labelled("note", reached, "cyan")
     else:
-        tell("refused", f"{pair}, because no rule allows it", "red")
-        tell("note", reached, "cyan")
+        print_labelled("refused", f"{pair}, because no rule allows it", "red")
+        print_labelled("note", reached, "cyan")

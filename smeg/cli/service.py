@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.configuring import check_startable, configured, default_config
 from smeg.cli.polling import poll_for
 from smeg.cli.program import Ask, report, shared_options, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
@@ -26,7 +26,7 @@ from smeg.folders import control_socket, usual_folders
 if TYPE_CHECKING:
     from smeg.edges.system.service import Service, Systemd
 
-AWAY = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
+DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
 """Codes of errors that may mean that the daemon is still starting."""
 _INSTALL_API = f"{sys.executable} -m pip install fastapi uvicorn"
 _START_TIMEOUT = 30.0
@@ -41,7 +41,7 @@ def service() -> None:
 @service.command()
 @click.option("--api", is_flag=True, help="Start smeg-api, too: the web page and the REST API.")
 @with_settings
-def install(settings: Settings, api: bool) -> None:
+def install(settings: CliSettings, api: bool) -> None:
     """Start smeg-node now and at every boot.
 
     This needs systemd. Without it, smeg-node runs in the background until the machine shuts down.
@@ -54,7 +54,7 @@ def install(settings: Settings, api: bool) -> None:
 
 @service.command()
 @with_settings
-def restart(settings: Settings) -> None:
+def restart(settings: CliSettings) -> None:
     """Start smeg-node again, for example after an upgrade. No packet is lost."""
     _require_root("restart this machine's smeg-node")
     restart_daemon(settings)
@@ -65,7 +65,7 @@ def restart(settings: Settings) -> None:
 
 @service.command()
 @with_settings
-def remove(settings: Settings) -> None:
+def remove(settings: CliSettings) -> None:
     """Stop smeg-node and smeg-api, and do not start them at boot.
 
     The configuration, keys and meshes are kept.
@@ -79,13 +79,13 @@ def remove(settings: Settings) -> None:
     except LocalError:
         # A mistake in the configuration must not keep anybody from removing the service.
         folder = default_config().state_dir
-    open_exit(folder)
+    lift_exit_guard(folder)
     settings.show(
         {"removed": done}, lambda _: report("done", "stopped smeg-node" if done else "the service was not installed")
     )
 
 
-def open_exit(folder: Path) -> None:
+def lift_exit_guard(folder: Path) -> None:
     """Let internet traffic leave this host directly until smeg-node runs again. `folder` is the state folder. Raises
     `LocalError`."""
     # Slow to import.
@@ -97,7 +97,7 @@ def open_exit(folder: Path) -> None:
 @service.command()
 @click.argument("user")
 @with_settings
-def allow(settings: Settings, user: str) -> None:
+def allow(settings: CliSettings, user: str) -> None:
     """Give USER read-only access to the meshes without sudo.
 
     The user is added to the group smegmesh. Its members can run `status`, `members` and other commands that only show
@@ -114,7 +114,7 @@ def allow(settings: Settings, user: str) -> None:
     settings.show({"user": user}, lambda _: report("done", done))
 
 
-def _serve_api(settings: Settings) -> dict[str, str]:
+def _serve_api(settings: CliSettings) -> dict[str, str]:
     """Run smeg-api as its own user, now and at every boot. Raises `LocalError`."""
     from smeg.edges.system.service import make_api_user
 
@@ -131,12 +131,12 @@ def _serve_api(settings: Settings) -> dict[str, str]:
     return {"page": "http://localhost:51880/", "token_file": "/var/lib/smeg-api/token"}
 
 
-def daemon_answers(settings: Settings) -> bool:
+def daemon_answers(settings: CliSettings) -> bool:
     """Whether a daemon answers. Raises `LocalError`, also if --socket was given and no daemon answers there."""
     try:
         settings.ask("status", {})
     except LocalError as error:
-        if error.problem.code not in AWAY or settings.socket is not None:
+        if error.problem.code not in DAEMON_ABSENT or settings.socket is not None:
             raise
         return False
     return True
@@ -149,7 +149,7 @@ def check_may_start() -> None:
         raise LocalError("needs-root", "smeg-node is not running, and only root can start it", hint)
 
 
-def ensure_running(settings: Settings) -> dict[str, Any]:
+def ensure_running(settings: CliSettings) -> dict[str, Any]:
     """Start the daemon if it does not run, wait until it answers, and have it start at every boot. Raises `LocalError`.
 
     In the result, `started` says whether it was started now, and `at_boot` whether it will start at boot.
@@ -164,7 +164,7 @@ def ensure_running(settings: Settings) -> dict[str, Any]:
     return {"started": started, "at_boot": manager.at_boot}
 
 
-def restart_daemon(settings: Settings) -> None:
+def restart_daemon(settings: CliSettings) -> None:
     """Restart the daemon, and wait until it answers. Raises `LocalError`. If its configuration would prevent the start,
     the old daemon keeps running."""
     try:
@@ -205,7 +205,7 @@ def _await_daemon(ask: Ask, manager: Service) -> None:
             ask("status", {})
             return
         except LocalError as error:
-            if error.problem.code not in AWAY:
+            if error.problem.code not in DAEMON_ABSENT:
                 raise
         if problem := manager.ended():
             raise LocalError(problem.code, problem.message, problem.hint)

@@ -8,15 +8,15 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
-from smeg.cli.granting import granted
+from smeg.cli.granting import try_grant
 from smeg.cli.parameters import mesh_argument, name, network
 from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, rows_of, show_rows
 from smeg.dns_labels import spelt
 from smeg.errors import LocalError
 
-pass_settings = click.make_pass_decorator(Settings, ensure=True)
+pass_settings = click.make_pass_decorator(CliSettings, ensure=True)
 NONE = "none"
 """Instead of a network: the members have no IPv4 addresses."""
 PUBLISH_TIMEOUT = 3.0
@@ -32,7 +32,7 @@ PUBLISH_TIMEOUT = 3.0
               help="With --no-translate, machines there see the members' addresses, and need a route.")  # fmt: skip
 @shared_options
 @pass_settings
-def share(settings: Settings, net: str, also_as: str | None, site: str | None, translate: bool) -> None:
+def share(settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool) -> None:
     """Let all members reach NETWORK through this machine, such as 192.168.1.0/24.
 
     Machines there need no change, and cannot reach the members by themselves. This stays so after a reboot. Two
@@ -67,7 +67,7 @@ def share_network(
         if also_as in (row["network"], row["range"]) and (row["network"], row["site"]) != (net, site_label):
             message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
-    refused = [row for row in meshes if not row["may_share"] and not granted(ask, str(row["id"]), own, networks)]
+    refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
     if len(refused) == len(meshes):
         command = f"smeg-cli grant {refused[0]['name']} {own[:12]} {' '.join(f'--prefix {each}' for each in networks)}"
         hint = f"run `{command}` on an admin's machine, then this again"
@@ -98,7 +98,7 @@ def _shared(result: Mapping[str, Any]) -> None:
 @click.argument("net", type=network, metavar="NETWORK")
 @shared_options
 @pass_settings
-def unshare(settings: Settings, net: str) -> None:
+def unshare(settings: CliSettings, net: str) -> None:
     """Do not share NETWORK any more."""
     settings.ask("unshare", {"network": net})
     settings.show({"unshared": net}, lambda _: report("done", f"members no longer reach {net} through this machine"))
@@ -107,7 +107,7 @@ def unshare(settings: Settings, net: str) -> None:
 @click.command()
 @shared_options
 @pass_settings
-def shares(settings: Settings) -> None:
+def shares(settings: CliSettings) -> None:
     """List the networks that members share."""
     settings.show(settings.ask("shares", {}), _listed)
 
@@ -165,7 +165,7 @@ def _unused_range(mesh_id: str) -> str:
 )
 @shared_options
 @pass_settings
-def ipv4(settings: Settings, mesh: str, switch: str, net: str | None) -> None:
+def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:
     """Give all members IPv4 addresses, for programs that know only IPv4.
 
     Members also have them while anybody shares an IPv4 network. After `off`, only then.

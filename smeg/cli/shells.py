@@ -6,9 +6,9 @@ from importlib import resources
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.program import with_settings
 from smeg.cli.sections import Sections
+from smeg.cli.settings import CliSettings
 
 SHELLS = ("bash", "zsh", "fish")
 _PROGRAM, _VARIABLE = "smeg-cli", "_SMEG_CLI_COMPLETE"
@@ -17,7 +17,7 @@ _PROGRAM, _VARIABLE = "smeg-cli", "_SMEG_CLI_COMPLETE"
 @click.command()
 @click.argument("shell", type=click.Choice(SHELLS))
 @with_settings
-def completion(settings: Settings, shell: str) -> None:
+def completion(settings: CliSettings, shell: str) -> None:
     """Print a script for tab completion in SHELL.
 
     bash: smeg-cli completion bash > /etc/bash_completion.d/smeg-cli
@@ -41,7 +41,7 @@ def completion(settings: Settings, shell: str) -> None:
 @click.argument("page", required=False)
 @with_settings
 @click.pass_context
-def manual(context: click.Context, settings: Settings, page: str | None) -> None:
+def manual(context: click.Context, settings: CliSettings, page: str | None) -> None:
     """Print the manual page, or a PAGE of the documentation, such as dns.
 
     To read the manual page, type: smeg-cli manual | man -l -

@@ -58,7 +58,7 @@ def coloured(text: str, colour: str, err: bool = False) -> str:
     return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
 
 
-def tell(label: str, text: str, colour: str, err: bool = False) -> None:
+def print_labelled(label: str, text: str, colour: str, err: bool = False) -> None:
     """Print `label: text`. Further lines of the text are aligned below the first one. Commands in the text are in
     backticks."""
     shown, blank = coloured(label, colour, err), " " * len(label)

@@ -8,9 +8,9 @@ from typing import Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, local_time, rows_of, show_rows
 
 
@@ -18,7 +18,7 @@ from smeg.cli.tables import Cell, local_time, rows_of, show_rows
 @mesh_argument
 @click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
 @with_settings
-def list_tokens(settings: Settings, mesh: str, everything: bool) -> None:
+def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
     """List the tokens with which nodes can still join MESH.
 
     Run this on the admin that created them: other nodes know only the tokens that have been used. The token behind a
@@ -51,7 +51,7 @@ def _show_tokens(result: Mapping[str, Any]) -> None:
 @mesh_argument
 @click.argument("token", metavar="ID")
 @with_settings
-def cancel_token(settings: Settings, mesh: str, token: str) -> None:
+def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
     """Cancel the token with this ID, as `list-tokens` shows it.
 
     Nobody can join with it any more. Nodes that have joined stay.

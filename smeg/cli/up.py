@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.clock_check import report_clock
+from smeg.cli.config_update import update_config
 from smeg.cli.configuring import configured
+from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.doctor import active_firewall, closed_ports
 from smeg.cli.inviting import (
     JOIN_TIMEOUT,
@@ -29,9 +30,8 @@ from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.polling import poll_for
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.reaching import MAX_PINGED, ping_all
 from smeg.cli.service import check_may_start, daemon_answers, ensure_running, restart_daemon
-from smeg.cli.settling import update_config
+from smeg.cli.settings import CliSettings
 from smeg.cli.sharing import start_ipv4
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import ID_SHOWN, clean, rows_of
@@ -66,7 +66,7 @@ _HEADLINES = {"made": "This machine has created", "joined": "This machine has jo
 @click.option("--role", type=one_of(["auto", "peer", "client"]),
               help="The role of this machine. Default: auto, a peer if others can reach it.")  # fmt: skip
 @with_settings
-def up(settings: Settings, invitation: str | None, mesh: str | None, name: str | None, role: str | None) -> int:
+def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: str | None, role: str | None) -> int:
     """Start smeg-node, create or join a mesh, and test it.
 
     To join a mesh, give the CODE that `up` or `invite --code` printed on a member, or a FILE with a token (- for
@@ -104,7 +104,7 @@ def up(settings: Settings, invitation: str | None, mesh: str | None, name: str |
     return UNHEALTHY if silent and not reached else 0
 
 
-def _redeem(settings: Settings, invitation: str | Code) -> tuple[dict[str, str] | None, str | None]:
+def _redeem(settings: CliSettings, invitation: str | Code) -> tuple[dict[str, str] | None, str | None]:
     """The arguments of a request to join. If the code was used on this machine before, returns the name of the mesh
     that it led to instead."""
     try:
@@ -119,7 +119,7 @@ def _redeem(settings: Settings, invitation: str | Code) -> tuple[dict[str, str] 
         raise
 
 
-def _start_daemon(settings: Settings, values: Mapping[str, str]) -> dict[str, Any]:
+def _start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
     """Make sure that smeg-node runs and has these values in its configuration."""
     if not daemon_answers(settings):
         check_may_start()
@@ -135,7 +135,7 @@ def _start_daemon(settings: Settings, values: Mapping[str, str]) -> dict[str, An
     return ensure_running(settings)
 
 
-def _leave_empty(settings: Settings, token: str) -> list[dict[str, Any]]:
+def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     """Leave an empty mesh that an earlier `up` without a code created here by mistake.
 
     Such a mesh has the same name as the one to join, and this node is its only member. It has no devices, and no valid
@@ -156,7 +156,7 @@ def _leave_empty(settings: Settings, token: str) -> list[dict[str, Any]]:
     return left
 
 
-def _join(settings: Settings, request: Mapping[str, str]) -> dict[str, Any]:
+def _join(settings: CliSettings, request: Mapping[str, str]) -> dict[str, Any]:
     for _ in poll_for(_TIMEOUT):
         try:
             answer = settings.ask("join-mesh", request, JOIN_TIMEOUT)
@@ -171,7 +171,7 @@ def _join(settings: Settings, request: Mapping[str, str]) -> dict[str, Any]:
     raise not_ready
 
 
-def _find_or_create_mesh(settings: Settings, name: str | None) -> dict[str, Any]:
+def _find_or_create_mesh(settings: CliSettings, name: str | None) -> dict[str, Any]:
     """The mesh of this name, or any mesh if `name` is None. Creates one if there is none."""
     known = _active_meshes(settings, name)
     if not known:
@@ -186,14 +186,14 @@ def _find_or_create_mesh(settings: Settings, name: str | None) -> dict[str, Any]
     return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}
 
 
-def _check_not_evicted(settings: Settings) -> None:
+def _check_not_evicted(settings: CliSettings) -> None:
     """Raise `LocalError` if this node was evicted from a mesh."""
     if why := eviction_message(settings):
         hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
         raise LocalError("evicted", why, hint)
 
 
-def _active_meshes(settings: Settings, name: str | None) -> list[dict[str, Any]]:
+def _active_meshes(settings: CliSettings, name: str | None) -> list[dict[str, Any]]:
     """The meshes of this name, or all. Waits until the first of them is active, because the daemon may be starting."""
     for _ in poll_for(_TIMEOUT):
         rows = [row for row in rows_of(settings.ask("list-meshes", {}), "meshes") if name in (None, row.get("name"))]
@@ -202,21 +202,21 @@ def _active_meshes(settings: Settings, name: str | None) -> list[dict[str, Any]]
     return rows
 
 
-def _other_empty_meshes(settings: Settings, joined: str) -> list[str]:
+def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
     """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
     code by mistake."""
     rows = rows_of(settings.ask("list-meshes", {}), "meshes")
     return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
 
 
-def _name_conflict(settings: Settings) -> str:
+def _name_conflict(settings: CliSettings) -> str:
     """The note from `status` if another member has the same name as this machine. New machines often share a default
     name."""
     notes = rows_of(settings.ask("status", {}), "notes")
     return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
 
 
-def _ping_members(settings: Settings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
+def _ping_members(settings: CliSettings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
     """Ping some members. Returns the names of those that answer, and of those that do not."""
     reached: list[str] = []
     timeout, others_deadline = _FIRST_PING_TIMEOUT, math.inf
@@ -259,7 +259,7 @@ def _resolves(name: str) -> bool:
     return False
 
 
-def _next_steps(settings: Settings, mesh: str) -> dict[str, Any]:
+def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The command for the next machine if this node may invite, a note about it, and commands that open the
     firewall."""
     try:
@@ -267,7 +267,7 @@ def _next_steps(settings: Settings, mesh: str) -> dict[str, Any]:
     except LocalError as error:
         closed = closed_ports(settings.ask) if _has_public_address() else []
         return {"next": "", "note": "" if error.problem.code == "not-an-admin" else str(error), "closed": closed}
-    closed = closed_ports(settings.ask, (code.inner or code.place).port)
+    closed = closed_ports(settings.ask, (code.inner or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
 
 
@@ -280,7 +280,7 @@ def _has_public_address() -> bool:
     return any(map(is_public, local_addresses()[:1]))
 
 
-def _other_members(settings: Settings, mesh: str) -> dict[str, str]:
+def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
     """The addresses of other members by name. Only live members are included, if there are any."""
     rows = [row for row in rows_of(settings.ask("members", {"mesh": mesh}), "members") if row.get("self") is not True]
     alive = [row for row in rows if row.get("state") == "alive"]

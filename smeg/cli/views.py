@@ -19,10 +19,10 @@ from smeg.cli.tables import (
     local_time,
     names_of,
     object_of,
+    print_labelled,
     rows_of,
     show_fields,
     show_rows,
-    tell,
 )
 
 
@@ -204,9 +204,9 @@ def status(result: Row) -> None:
     )
     for key, label, colour in (("problems", "problem", "red"), ("notes", "note", "yellow")):
         for problem in rows_of(result, key):
-            tell(label, cell_text(problem, "message"), colour)
+            print_labelled(label, cell_text(problem, "message"), colour)
             if problem.get("hint"):
-                tell("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
+                print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
     if rows := rows_of(result, "meshes"):
         click.echo()
         columns: dict[str, Cell] = {

@@ -14,9 +14,9 @@ from typing import Any
 import click
 import orjson
 
-from smeg.cli.asking import Settings, write_yaml
 from smeg.cli.parameters import MESH, Whole, seconds
 from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings, write_yaml
 from smeg.cli.tables import clean, coloured, rows_of
 from smeg.errors import LocalError
 
@@ -36,7 +36,7 @@ _COLOURS = {
     "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to ask for new events."
 )
 @with_settings
-def watch(settings: Settings, mesh: str | None, last: int, count: int | None, every: float) -> None:
+def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None, every: float) -> None:
     """Show events as they happen, until you press Ctrl-C.
 
     An event is a member that joined, left, was evicted, failed or came back, a new leader, a changed route, or a
@@ -68,8 +68,8 @@ def watch(settings: Settings, mesh: str | None, last: int, count: int | None, ev
         time.sleep(every)
 
 
-def _show(settings: Settings, event: Mapping[str, Any]) -> None:
-    match settings.machine:
+def _show(settings: CliSettings, event: Mapping[str, Any]) -> None:
+    match settings.machine_format:
         case "json":
             click.echo(orjson.dumps(event))
         case "yaml":

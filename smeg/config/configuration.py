@@ -136,7 +136,7 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
     config = replace(base, **reading.values, meshes={**base.meshes, **reading.meshes})
     if config.state_dir == config.runtime_dir:
         line = reading.lines.get("runtimeDir") or reading.lines.get("stateDir", 1)
-        reading.wrong(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
+        reading.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
     if reading.mistakes:
         message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(reading.mistakes))
         hint = "correct these lines; `smeg-cli manual configuration` explains every key"

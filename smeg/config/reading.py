@@ -71,17 +71,19 @@ class ParsedFile(YamlReader):
                 self._no_mapping(node, MESHES, _MESHES)
             return
         if len(node.value) > MAX_MESHES:
-            self.wrong(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
+            self.add_mistake(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
             return
         for written, (line, item) in self._entries(node, MESHES, _MESHES).items():
             path = f"{MESHES}.{plain(written)}"
             try:
                 name = label(written)
             except ValueError as error:
-                self.wrong(line, path, str(error), "a mesh's name or id")
+                self.add_mistake(line, path, str(error), "a mesh's name or id")
                 continue
             if name in self.mesh_lines:
-                self.wrong(line, path, f"is set twice; the first is on line {self.mesh_lines[name]}", "each mesh once")
+                self.add_mistake(
+                    line, path, f"is set twice; the first is on line {self.mesh_lines[name]}", "each mesh once"
+                )
                 continue
             self.mesh_lines[name] = line
             if isinstance(item, MappingNode):
@@ -101,7 +103,7 @@ class ParsedFile(YamlReader):
         different = len(set(found))
         if len(found) > key.max_values or different < len(found):
             mistake = f"has {len(found)} values, {different} of them different"
-            self.wrong(line_of(node), path, mistake, f"at most {key.max_values} different ones")
+            self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
         values[key.field] = tuple(found)
 
     def _report_unknown(self, line: int, name: str, value: Node, prefix: str, table: _AllowedKeys) -> None:
@@ -112,7 +114,7 @@ class ParsedFile(YamlReader):
         self._suggestions -= 1
         if self._suggestions >= 0 and (suggestion := _suggestion(name, value, table)):
             expected = f"a key of the configuration (did you mean {suggestion}?)"
-        self.wrong(line, prefix + plain(name), "is not a key", expected)
+        self.add_mistake(line, prefix + plain(name), "is not a key", expected)
 
 
 def _suggestion(name: str, value: Node, table: _AllowedKeys) -> str:

@@ -25,7 +25,7 @@ class YamlReader:
         self._text = text
         self._last = last_line(text)
 
-    def wrong(self, line: int, path: str, mistake: str, expected: str) -> None:
+    def add_mistake(self, line: int, path: str, mistake: str, expected: str) -> None:
         """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
         self.mistakes.append((min(line, self._last), f"{path}: {mistake}; {instead}"))
@@ -34,7 +34,7 @@ class YamlReader:
         """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the
         text is not YAML."""
         node = compose(
-            self._text, max_length, lambda line, mistake, hint: self.wrong(line, "file", mistake, hint or syntax)
+            self._text, max_length, lambda line, mistake, hint: self.add_mistake(line, "file", mistake, hint or syntax)
         )
         match node:
             case MappingNode():
@@ -46,7 +46,7 @@ class YamlReader:
 
     def _no_mapping(self, node: Node, path: str, expected: str) -> None:
         line, mistake, instead = no_mapping(self._text, node, expected)
-        self.wrong(line, path, mistake, instead)
+        self.add_mistake(line, path, mistake, instead)
 
     def _entries(self, node: Node, path: str, expected: str) -> Entries:
         """The entries of a mapping. Keys that are not text or that are set twice are mistakes."""
@@ -57,10 +57,12 @@ class YamlReader:
         for name, value in node.value:
             line = line_of(name)
             if not isinstance(name, ScalarNode):
-                self.wrong(line, path, "has a key that is not text", ONE_A_LINE)
+                self.add_mistake(line, path, "has a key that is not text", ONE_A_LINE)
             elif name.value in found:
                 first = found[name.value][0]
-                self.wrong(line, plain(name.value), f"is set twice; the first is on line {first}", "each key once")
+                self.add_mistake(
+                    line, plain(name.value), f"is set twice; the first is on line {first}", "each key once"
+                )
             else:
                 found[name.value] = line, value
         return found
@@ -68,12 +70,12 @@ class YamlReader:
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
         """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
         if not isinstance(node, ScalarNode):
-            self.wrong(line_of(node), path, f"is {shape(node)}", expected)
+            self.add_mistake(line_of(node), path, f"is {shape(node)}", expected)
             return
         try:
             value = check(scalar(node))
         except ValueError as error:
-            self.wrong(line_of(node), path, str(error), expected)
+            self.add_mistake(line_of(node), path, str(error), expected)
         else:
             yield value
 

@@ -104,10 +104,10 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     # The members are in key order. If two claim the same WireGuard key, the lower one gets it. Nobody gets this node's
     # own.
     neighbours = [table[key] for key in view.members.ranks.keys if key in hops.neighbours]
-    first: dict[bytes, Member] = {own.standing.wireguard: own}
+    first: dict[bytes, Member] = {own.certified.wireguard: own}
     for member in neighbours:
-        first.setdefault(member.standing.wireguard, member)
-    neighbours = [member for member in neighbours if first[member.standing.wireguard] is member]
+        first.setdefault(member.certified.wireguard, member)
+    neighbours = [member for member in neighbours if first[member.certified.wireguard] is member]
     allowed: dict[NodeKey, list[IPv6Network]] = {member.key: [] for member in neighbours}
     for member in _at_their_addresses([table[key] for key in sorted(hops.to)], own, view.members):
         hop = hops.to[member.key]
@@ -121,8 +121,8 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
     keepalive = view.keepalive if own.role is Role.CLIENT else 0
     peers = {
-        member.standing.wireguard: WgPeer(
-            member.standing.wireguard,
+        member.certified.wireguard: WgPeer(
+            member.certified.wireguard,
             tuple(sorted(allowed[member.key])),
             endpoint,
             0 if member.key in hops.relayed else keepalive,
@@ -134,11 +134,11 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
-    taken = {own.standing.wireguard, *peers}
+    taken = {own.certified.wireguard, *peers}
     peers |= _devices(view, taken)
     peers |= {key: WgPeer(key) for key in view.dial_back_keys if key not in taken}
     return DeviceState(
-        own.standing.wireguard,
+        own.certified.wireguard,
         view.listen_port,
         view.mtu,
         True,

@@ -20,7 +20,7 @@ from smeg.model.members import Members
 def still_used(members: Members, wall: int) -> frozenset[NodeKey]:
     """The members that are reached by two keys. `wall`: seconds since 1970."""
     return frozenset(
-        key for key in members.rekeyed if (former := members[key].standing.former) is not None and former.until > wall
+        key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall
     )
 
 
@@ -40,7 +40,7 @@ def with_former(
     another."""
     for key in sorted(rekeyed):
         member = members.get(key)
-        former = member.standing.former if member is not None else None
+        former = member.certified.former if member is not None else None
         if member is None or former is None or former.wireguard in taken:
             continue
         taken.add(former.wireguard)
@@ -48,7 +48,7 @@ def with_former(
         if members.at(address) is not None:
             continue
         prefix, leads = host_prefix(address), host_prefix(member.address)
-        hop = found.get(member.standing.wireguard)
+        hop = found.get(member.certified.wireguard)
         # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
         if hop is None or not {leads, overlay} & {*hop.allowed_ips}:
             owners = owners or {each: peer.public_key for peer in peers.values() for each in peer.allowed_ips}
@@ -59,7 +59,7 @@ def with_former(
             # The member may be reached directly again later. Then only the member itself can start the handshake.
             found[former.wireguard] = WgPeer(former.wireguard)
             continue
-        at = hop.endpoint if member.places and former.port and key not in dialled else None
+        at = hop.endpoint if member.direct_endpoints and former.port and key not in dialled else None
         endpoint = Endpoint(at.host, former.port) if at is not None else None
         endpoint = hop.endpoint if key in relayed else endpoint
         found[former.wireguard] = replace(hop, public_key=former.wireguard, allowed_ips=(prefix,), endpoint=endpoint)

@@ -28,7 +28,7 @@ _FIRST = bytes(12)
 """The nonce for every key, because each key encrypts only once."""
 
 
-def initiation(own: Secret, peer: bytes, wall: int, entropy: bytes) -> bytes:
+def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
     `peer`. `wall`: seconds since 1970. The other side accepts each time only once, and none that is older than the
     last."""
@@ -42,7 +42,7 @@ def initiation(own: Secret, peer: bytes, wall: int, entropy: bytes) -> bytes:
     static = encrypt(x25519_public(own), digest, _FIRST, key)
     digest = _hash(digest + static)
     chain, key = _derive(chain, crypto_scalarmult(own.reveal(), peer), 2)
-    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + wall, 0), digest, _FIRST, key)
+    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _FIRST, key)
     message = INITIATION + index + public + static + timestamp
     return message + checksum(message, mac_key(peer)) + bytes(16)
 

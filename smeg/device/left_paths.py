@@ -22,13 +22,13 @@ def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     takers = {prefix: peer.public_key for peer in left for prefix in peer.allowed_ips}
     if own is None or not takers:
         return {}
-    holders = {member.standing.wireguard: key for key, member in view.members.table.items()}
+    holders = {member.certified.wireguard: key for key, member in view.members.table.items()}
     tunnels = {holders[peer.public_key]: peer for peer in left if peer.public_key in holders}
     # The tunnels that a relay passes on have its endpoint, too.
     relays = {
         tunnels[key].endpoint: key
         for key in rings.peers
-        if key in tunnels and (tunnels[key].keepalive or tunnels[key].endpoint in view.members[key].places)
+        if key in tunnels and (tunnels[key].keepalive or tunnels[key].endpoint in view.members[key].direct_endpoints)
     }
     # A client's record names peers with which it has agreed on a tunnel. Such tunnels are reported, too, although the
     # record alone would lead to the same path: the next record names them only if the agreement is known.

@@ -20,12 +20,12 @@ from smeg.device.desired_state import View
 from smeg.device.recursive_routes import outside
 from smeg.device.trials import Trial
 from smeg.documents.addresses import overlay_prefix
+from smeg.documents.code_endpoints import tunnel_endpoints
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.found_at import tunnel_places
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.device import DeviceState, Handshake
+from smeg.model.device import DeviceState, PeerStats
 from smeg.model.members import Members
 
 MAX_REMEMBERED = 256
@@ -111,7 +111,7 @@ class MemberEndpoints:
 
     def answers_at(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
-        self._choices[member.key] = _Choice(member.places, endpoint, tried=True)
+        self._choices[member.key] = _Choice(member.direct_endpoints, endpoint, tried=True)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Use this endpoint for the member from now on."""
@@ -121,7 +121,7 @@ class MemberEndpoints:
             self.answers_at(member, endpoint)
 
     def newly_worked(
-        self, answered: Collection[bytes], stats: Mapping[bytes, Handshake], view: View, now: float
+        self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
         """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
         members = _by_wireguard(view) if answered else {}
@@ -144,7 +144,7 @@ class MemberEndpoints:
     def _of(self, member: Member, view: View, now: float) -> Endpoint | None:
         key = member.key
         choice = self._choices.get(key)
-        if choice is None or choice.published != member.places:
+        if choice is None or choice.published != member.direct_endpoints:
             choice = self._choices[key] = self._choose(member, now)
         if key in view.dialled and key not in self._dialled:
             found = self._resolver.candidates(outside(view.dialled[key], self._overlay), now)
@@ -153,19 +153,19 @@ class MemberEndpoints:
 
     def _choose(self, member: Member, now: float) -> _Choice:
         endpoints = outside(self._published_and_found(member), self._overlay)
-        left = self._inherited.pop(member.standing.wireguard, None)
+        left = self._inherited.pop(member.certified.wireguard, None)
         if left is not None and endpoints:
-            return _Choice(member.places, left, tried=True)
-        return _Choice(member.places, next(iter(self._candidates(endpoints, now)), None))
+            return _Choice(member.direct_endpoints, left, tried=True)
+        return _Choice(member.direct_endpoints, next(iter(self._candidates(endpoints, now)), None))
 
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
         """Choose the endpoints of these peers again, because names and routes of the underlay change. Returns whether
         any peer has another endpoint now."""
         before, self._choices = self._choices, {}
         for key, member in view.members.table.items():
-            if member.standing.wireguard in peers:
+            if member.certified.wireguard in peers:
                 choice = before.get(key)
-                if choice is None or choice.published != member.places or not choice.stays:
+                if choice is None or choice.published != member.direct_endpoints or not choice.stays:
                     choice = self._choose(member, now)
                 self._choices[key] = choice
         return any(key not in before or each.endpoint != before[key].endpoint for key, each in self._choices.items())
@@ -179,7 +179,7 @@ class MemberEndpoints:
         """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
         may be a NAT in front of these members."""
         hidden = [view.members.get(key) for key, choice in self._choices.items() if choice.is_hidden]
-        keys = {member.standing.wireguard for member in hidden if member is not None} & state.peers.keys()
+        keys = {member.certified.wireguard for member in hidden if member is not None} & state.peers.keys()
         kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys}
         return replace(state, peers={**state.peers, **kept_open}) if keys else state
 
@@ -218,7 +218,11 @@ class MemberEndpoints:
     def _published_and_found(self, member: Member) -> tuple[Endpoint, ...]:
         """The endpoints at which the member's WireGuard may be: those in its record, and where its short code was
         answered."""
-        return tunnel_places(self._found.get(member.standing.curve), member.places) if self._found else member.places
+        return (
+            tunnel_endpoints(self._found.get(member.certified.curve), member.direct_endpoints)
+            if self._found
+            else member.direct_endpoints
+        )
 
     def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
         return self._in_order(self._resolver.candidates(endpoints, now), self.gossip_hosts)
@@ -233,7 +237,11 @@ class MemberEndpoints:
     def problems(self, view: View) -> list[Problem]:
         """Reports members that publish an endpoint inside the mesh."""
         members = [member for key, member in view.members.table.items() if key in self._choices]
-        names = sorted(each.record.name for each in members if outside(each.places, self._overlay) is not each.places)
+        names = sorted(
+            each.record.name
+            for each in members
+            if outside(each.direct_endpoints, self._overlay) is not each.direct_endpoints
+        )
         if not names:
             return []
         who = ", ".join(names[:MAX_NAMED]) + (f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else "")
@@ -244,4 +252,4 @@ class MemberEndpoints:
 
 
 def _by_wireguard(view: View) -> dict[bytes, Member]:
-    return {member.standing.wireguard: member for member in view.members.table.values()}
+    return {member.certified.wireguard: member for member in view.members.table.values()}

@@ -51,7 +51,7 @@ def paths(
             their_relays = relays.of(members[key])
             # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
             # client takes the same path. The client does not notice that, because it sends nothing to a spare relay.
-            lost = their_relays is not None and their_relays.warm == own.key and their_relays.relay in relayed
+            lost = their_relays is not None and their_relays.spare == own.key and their_relays.relay in relayed
             if their_relays is not None and own.key in their_relays.all() and not lost:
                 # Clients that are thought dead are included, because WireGuard learns their new address only from their
                 # packets.
@@ -59,5 +59,5 @@ def paths(
             elif their_relays is not None and key in to and key not in direct:
                 relayed[key] = relayed.get(their_relays.relay, their_relays.relay)
     found = Hops(frozenset({*to, *extra}), to, None, relayed)
-    read = relays.all_read()
+    read = relays.decrypted_members()
     return with_older_members(found, read, own, members, dead, agreed, extra) if read else found

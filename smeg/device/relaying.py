@@ -19,7 +19,7 @@ from hashlib import blake2s
 
 from smeg.allowance import Allowances
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
@@ -95,7 +95,7 @@ class RelayTable:
         """By the neighbour that sends, and the session number."""
         self._allowances = Allowances(RATE, AT_ONCE, None, SENDERS)
 
-    def set_endpoints(self, tunnels: Mapping[bytes, Handshake], relayed: Collection[bytes], now: float) -> None:
+    def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Take in the endpoints of all peers of the interface. Those of `relayed` peers belong to other relays. If one
         of them was a neighbour until now, it may still send its packets here for a moment."""
         gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}

@@ -33,15 +33,15 @@ class ClientRelays:
     """The live peers with which a client has WireGuard tunnels."""
 
     relay: NodeKey
-    warm: NodeKey | None
+    spare: NodeKey | None
     """The spare relay. Its tunnel carries nothing until the relay dies."""
     direct: frozenset[NodeKey]
     """The peers that the client's record names in addition to its relay."""
 
     def all(self) -> frozenset[NodeKey]:
-        return self.direct | {key for key in (self.relay, self.warm) if key is not None}
+        return self.direct | {key for key in (self.relay, self.spare) if key is not None}
 
-    def leads(self, peer: NodeKey) -> bool:
+    def carries_packets_of(self, peer: NodeKey) -> bool:
         """Whether packets between this peer and the client take the tunnel between the two."""
         return peer == self.relay or peer in self.direct
 
@@ -100,7 +100,7 @@ class Relays:
         own_relays = self.of(member) if member.role is Role.CLIENT else None
         return own_relays is not None and own_relays.relay in reading
 
-    def all_read(self) -> frozenset[NodeKey]:
+    def decrypted_members(self) -> frozenset[NodeKey]:
         """All members whose packets relays decrypt."""
         return frozenset(filter(self.is_decrypted, self._members)) if self._members.reading else frozenset()
 

@@ -14,7 +14,7 @@ from math import inf
 
 from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.slack import Slack
 
 FIRST_TIMEOUT = 2.0
@@ -102,7 +102,7 @@ class Trial:
             self.is_silent, self.unconfirmed = True, False
 
 
-class Trials:
+class EndpointTrials:
     """The tunnels of one interface, by WireGuard key. Times are monotonic seconds."""
 
     def __init__(self, own: bytes, slack: Slack[bytes] | None = None) -> None:
@@ -111,7 +111,7 @@ class Trials:
         self._relayed: Container[bytes] = ()
         self._slack = slack or Slack[bytes]()
         self.open: dict[bytes, Trial] = {}
-        self._stats: Mapping[bytes, Handshake] = {}
+        self._stats: Mapping[bytes, PeerStats] = {}
         self._unanswered: dict[bytes, float] = {}
         """Since when packets have been sent to a peer without any coming back."""
         self._trusted: dict[bytes, float] = {}
@@ -170,7 +170,7 @@ class Trials:
 
     def update(
         self,
-        stats: Mapping[bytes, Handshake],
+        stats: Mapping[bytes, PeerStats],
         now: float,
         talked: Container[bytes] = (),
         keepalives: Mapping[bytes, int] | None = None,
@@ -245,9 +245,9 @@ class Trials:
         return trial.tested_at + CONFIRM_TIMEOUT + self._slack.of(key) if not trial.is_silent else inf
 
 
-def has_session(tunnel: Handshake | None) -> bool:
+def has_session(tunnel: PeerStats | None) -> bool:
     return tunnel is not None and tunnel.age is not None and tunnel.age < SESSION_LIFETIME
 
 
-def _answered(tunnel: Handshake, trial: Trial, now: float) -> bool:
+def _answered(tunnel: PeerStats, trial: Trial, now: float) -> bool:
     return tunnel.age is not None and now - tunnel.age > trial.counts_from - TOLERANCE

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from smeg.device.desired_state import View
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.device import Handshake, WgPeer
+from smeg.model.device import PeerStats, WgPeer
 from smeg.model.members import Members
 
 
@@ -20,7 +20,7 @@ def unknown_to_relays(
     members: Members,
     before: Mapping[NodeKey, NodeKey],
     relayed: Mapping[NodeKey, NodeKey],
-    stats: Mapping[bytes, Handshake],
+    stats: Mapping[bytes, PeerStats],
 ) -> list[bytes]:
     """The tunnels that have to be made again, because another relay passes on their packets from now on. A relay knows
     the session of a tunnel only if it has passed on the handshake. `before` and `relayed`: member → its relay, before
@@ -28,7 +28,7 @@ def unknown_to_relays(
 
     def endpoint_of(key: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard reaches a member."""
-        tunnel = stats.get(members[key].standing.wireguard) if key in members else None
+        tunnel = stats.get(members[key].certified.wireguard) if key in members else None
         return tunnel.endpoint if tunnel is not None else None
 
     found = []
@@ -38,12 +38,12 @@ def unknown_to_relays(
             continue
         # The other end may have come by the new relay already, or may send directly.
         if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
-            found.append(members[key].standing.wireguard)
+            found.append(members[key].certified.wireguard)
     return found
 
 
 def answered_through_relay(
-    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, Handshake], planned: Mapping[bytes, WgPeer]
+    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
 ) -> dict[bytes, Endpoint]:
     """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
 
@@ -53,7 +53,7 @@ def answered_through_relay(
     members = view.members
     if members.rings.is_peer(view.own):
         return {}
-    away = {members[key].standing.wireguard for key in relayed if key in members}
+    away = {members[key].certified.wireguard for key in relayed if key in members}
     elsewhere = {}
     for key, peer in planned.items():
         used = stats[key].endpoint if key in stats else None
@@ -63,5 +63,9 @@ def answered_through_relay(
             elsewhere[key] = used, peer.endpoint
     if not elsewhere:
         return {}
-    owners = {endpoint: member.standing.wireguard for member in members.table.values() for endpoint in member.places}
+    owners = {
+        endpoint: member.certified.wireguard
+        for member in members.table.values()
+        for endpoint in member.direct_endpoints
+    }
     return {key: own for key, (used, own) in elsewhere.items() if owners.get(used, key) != key}

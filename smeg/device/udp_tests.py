@@ -24,7 +24,7 @@ from smeg.device.desired_state import View
 from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey, Secret
-from smeg.model.device import Handshake, WgPeer
+from smeg.model.device import PeerStats, WgPeer
 from smeg.model.slack import Slack
 
 MEMBERS_ASKED = 3
@@ -129,14 +129,14 @@ class UdpTests:
                 self._retries[key] = _UdpRetry(now + every, every, failures=known.failures)
 
     def ask(
-        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, Handshake], now: float
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[NodeKey, bytes]:
         """The packets to send now, by member. The tunnels of the WireGuard keys `silent` do not answer. `stats` is what
         WireGuard reports of all peers."""
         # Tunnels by agreement that never worked say nothing about UDP, and neither do those over the gossip connection.
         attempts = {key for key in view.dialled if view.detours.get(key) != key}
         ignored = (view.members.get(key) for key in attempts | self._by_tcp)
-        silent = silent - {member.standing.wireguard for member in ignored if member is not None}
+        silent = silent - {member.certified.wireguard for member in ignored if member is not None}
         asked = []
         for key, known in self._retries.items():
             if known.answered_at is None and now >= known.at:
@@ -146,12 +146,12 @@ class UdpTests:
             # A member may be silent only because the first of its endpoints is dead.
             self._ask_at_all_at = inf
             others = self._able_to_answer(view, frozenset(), stats)
-            asked += [key for key in others if len(view.members[key].places) > 1][:MEMBERS_ASKED]
+            asked += [key for key in others if len(view.members[key].direct_endpoints) > 1][:MEMBERS_ASKED]
         elif self._falls_silent(silent):
             # If there is nobody to ask, this counts as no answer.
             self._awaited_since = now
             asked += self._able_to_answer(view, silent, stats)[:MEMBERS_ASKED]
-        members = {key: view.members[key].standing.wireguard for key in asked if key in view.members}
+        members = {key: view.members[key].certified.wireguard for key in asked if key in view.members}
         self._nonces = {key: drawn for key, drawn in self._nonces.items() if key in view.members}
         self._nonces |= {key: self._entropy(ENTROPY) for key in members}
         self._reminders |= {key: [now + each for each in REMINDERS] for key in members}
@@ -168,11 +168,11 @@ class UdpTests:
         return True
 
     def _able_to_answer(
-        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, Handshake]
+        self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats]
     ) -> list[NodeKey]:
         """The peers that may be asked. Those with the latest handshakes come first."""
         peers = view.members.rings.peers
-        known = {key: view.members[key].standing.wireguard for key in peers if key not in self._by_tcp}
+        known = {key: view.members[key].certified.wireguard for key in peers if key not in self._by_tcp}
         ages = {
             key: stats[wireguard].age
             for key, wireguard in known.items()
@@ -191,7 +191,7 @@ class UdpTests:
         return found
 
     def reminders(
-        self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, Handshake], now: float
+        self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[bytes, Endpoint]:
         """The peers to which WireGuard has to send something now, because they were asked, and where. `planned`: the
         peers as the interface should have them."""
@@ -200,7 +200,7 @@ class UdpTests:
         self._reminders = {key: times for key, times in later.items() if times}
         found: dict[bytes, Endpoint] = {}
         for member in due:
-            key = member.standing.wireguard if member is not None else b""
+            key = member.certified.wireguard if member is not None else b""
             if member is not None and key in planned and key in stats:
                 endpoint = _listens_at(planned[key].endpoint, stats[key].endpoint, member.key in self._by_tcp)
                 found |= {key: endpoint} if endpoint is not None else {}

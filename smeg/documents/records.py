@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network
 from sys import intern
 
-from smeg.documents.attendance import attendance_in
-from smeg.documents.card import BLANK, Card, read_card
-from smeg.documents.card import FIELDS as CARD_FIELDS
 from smeg.documents.certificates import FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.packing import pack, unpack
+from smeg.documents.presence_reports import attendance_in
+from smeg.documents.profile import BLANK, NodeProfile, read_card
+from smeg.documents.profile import FIELDS as CARD_FIELDS
 from smeg.documents.signing import HASH_BYTES, Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
 from smeg.moved import departed
@@ -69,16 +69,16 @@ class Record:
     the client keeps direct tunnels."""
     floor: int = 0
     """Annexes of this node with a lower counter are void."""
-    card: Card = BLANK
+    card: NodeProfile = BLANK
     protocol: int = 1
     """The version of gossip that the node understands: see `wire.VERSION`."""
     client: str = ""
     """The reason why the node is a client although its certificate would let it be a peer. Empty if the node does not
     choose to be one."""
-    namesakes: tuple[NodeKey, ...] = ()
+    earlier_holders: tuple[NodeKey, ...] = ()
     """Members that had the name of this node before. The name leads to them."""
-    attendance: bytes = b""
-    """The members that the node saw recently, packed: see `attendance.Attendance`. Empty in records of releases 1 and
+    presence_report: bytes = b""
+    """The members that the node saw recently, packed: see `PresenceReport`. Empty in records of releases 1 and
     2."""
     relays: bool = True
     """Whether the node can pass on encrypted packets between other members. It needs the capability NET_RAW for
@@ -111,7 +111,7 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class CertifiedNode:
     """The facts about a node that a verified chain of signatures proves. Expiry and overdrawn invites are judged
     later."""
 
@@ -127,7 +127,7 @@ class Standing:
     """Hash of the admin certificate at the head of the chain."""
     invite: bytes | None
     """Hash of the invite; None when an admin issued the certificate itself."""
-    parent: Standing | None = field(default=None, repr=False, compare=False)
+    parent: CertifiedNode | None = field(default=None, repr=False, compare=False)
     """The standing under which the countersigner signed; None when an admin issued the certificate itself."""
     packed: bytes = field(default=b"", repr=False, compare=False)
     """The node certificate and the countersignature, packed by the certificate store."""
@@ -156,13 +156,13 @@ class Standing:
         return self.original_countersigner if self.parent is None else self.parent.node
 
     @property
-    def entrance(self) -> bytes | None:
+    def joined_with(self) -> bytes | None:
         """Hash of the invite with which the node has joined. Unlike `invite`, it stays after a renewal."""
         return self.invite or self.original_invite
 
-    def with_ancestors(self) -> Iterator[Standing]:
+    def with_ancestors(self) -> Iterator[CertifiedNode]:
         """This standing, then those on which it rests, up to one that comes directly from an admin."""
-        at: Standing | None = self
+        at: CertifiedNode | None = self
         while at is not None:
             yield at
             at = at.parent
@@ -174,17 +174,17 @@ class Member:
 
     key: NodeKey
     record: Record
-    standing: Standing
+    certified: CertifiedNode
     address: IPv6Address
     acts_as_client: bool = False
     """Whether the mesh treats the node as a client because its record says that it is one. `Members` decides this."""
 
     @property
     def role(self) -> Role:
-        return Role.CLIENT if self.acts_as_client else self.standing.role
+        return Role.CLIENT if self.acts_as_client else self.certified.role
 
     @property
-    def places(self) -> tuple[Endpoint, ...]:
+    def direct_endpoints(self) -> tuple[Endpoint, ...]:
         """The endpoints of its WireGuard interface. Empty if the mesh treats it as a client, whatever its record
         names."""
         return () if self.acts_as_client else self.record.wireguard
@@ -211,12 +211,12 @@ class OwnRecord:
     collision: int = 0
     via: tuple[NodeKey, ...] = ()
     floor: int = 0
-    card: Card = BLANK
+    card: NodeProfile = BLANK
     protocol: int = VERSION
     client: str = ""
     extra: Mapping[str, str] = field(default_factory=dict)
-    namesakes: tuple[NodeKey, ...] = ()
-    attendance: bytes = b""
+    earlier_holders: tuple[NodeKey, ...] = ()
+    presence_report: bytes = b""
     relays: bool = True
 
 
@@ -238,13 +238,13 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         fields["floor"] = own.floor
     if own.client:
         fields["client"] = own.client
-    if own.namesakes:
-        fields["namesakes"] = [encode(key) for key in own.namesakes]
+    if own.earlier_holders:
+        fields["namesakes"] = [encode(key) for key in own.earlier_holders]
     if not own.relays:
         fields["relays"] = 0
     fields.update(own.card.fields())
-    if own.attendance:
-        document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.attendance)}, seed)
+    if own.presence_report:
+        document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.presence_report)}, seed)
         if len(document.raw) <= MAX_RECORD:
             return document
         # If the attendance does not fit, it is left out. A record that an older version has filled to its limit has to
@@ -280,19 +280,19 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
     )
 
 
-def deduplicate(record: Record, standing: Standing) -> None:
+def deduplicate(record: Record, certified: CertifiedNode) -> None:
     """Let a record share the key and the hash that its standing holds. They are equal, and with thousands of members
     the copies add up."""
-    assert (record.node, record.credential) == (standing.node, standing.credential)
-    object.__setattr__(record, "node", standing.node)
-    object.__setattr__(record, "credential", standing.credential)
+    assert (record.node, record.credential) == (certified.node, certified.credential)
+    object.__setattr__(record, "node", certified.node)
+    object.__setattr__(record, "credential", certified.credential)
 
 
 def _keepalive(fields: Fields) -> int:
     return fields.integer("keepalive", 0, 65535, 0)
 
 
-def _card(fields: Fields) -> Card:
+def _card(fields: Fields) -> NodeProfile:
     try:
         return read_card(fields.some(CARD_FIELDS))
     except ValueError as error:

@@ -25,7 +25,7 @@ from typing import Any
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret, node_key
-from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, NOTHING, PREFIX_BYTES, Standing
+from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, NOTHING, PREFIX_BYTES, CertifiedNode
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
 
@@ -113,13 +113,13 @@ class Eviction(Remove):
         """The key under which it has to be kept. `signer` is the key of the admin that signed it."""
         return self.node
 
-    def shuts_out(self, standing: Standing) -> bool:
+    def shuts_out(self, certified: CertifiedNode) -> bool:
         """Whether this ends the invite by which a node came in, and does not list the node as staying."""
         return (
             self.closed
-            and self.ends_invite(standing.invite)
-            and standing.node != self.evicted
-            and standing.node[:PREFIX_BYTES] not in self.admitted
+            and self.ends_invite(certified.invite)
+            and certified.node != self.evicted
+            and certified.node[:PREFIX_BYTES] not in self.admitted
         )
 
     def ends_invite(self, invite: bytes | None) -> bool:
@@ -262,7 +262,7 @@ def _read_eviction(common: dict[str, Any], fields: Fields) -> Eviction:
         setting, value = "", b""
     if setting and evicted == setting_key(setting, common["serial"], part):
         return SettingPart(**common, setting=setting, value=value, part=part, parts=parts)
-    return InviteEnd(**common) if invite and evicted == cancelled_at(invite) else LastingEviction(**common)
+    return InviteEnd(**common) if invite and evicted == cancellation_key(invite) else LastingEviction(**common)
 
 
 # Keys of nodes that do not exist. Release 1 accepts them. Anybody can compute their secret keys, which are of no use.
@@ -274,7 +274,7 @@ def lasting_eviction_key(node: NodeKey, invite: bytes, by: bytes) -> NodeKey:
     return _key("smeg-evict", node + by + invite)
 
 
-def cancelled_at(invite: bytes) -> NodeKey:
+def cancellation_key(invite: bytes) -> NodeKey:
     """The node that the end of an invitation evicts."""
     return _key("smeg-cancel", invite)
 

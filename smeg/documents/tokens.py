@@ -17,8 +17,8 @@ import orjson
 
 from smeg.documents.addresses import mesh_id
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, read_certificate
+from smeg.documents.code_endpoints import gossip_endpoints
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, parse_endpoint
-from smeg.documents.found_at import gossip_endpoints
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key
 from smeg.documents.pasted_tokens import HEAD, OVERHEAD, bare_token, token_length
 from smeg.documents.signing import Document, read

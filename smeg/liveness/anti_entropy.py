@@ -13,7 +13,7 @@ from smeg.allowance import Allowances
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
-from smeg.liveness.claims import Dissemination
+from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients

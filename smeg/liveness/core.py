@@ -18,15 +18,15 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.claims import Dissemination
 from smeg.liveness.detection import Detection
+from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
 from smeg.liveness.leader import Leadership
+from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.own_beats import OwnBeats
-from smeg.liveness.own_line import OwnLine
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
@@ -51,7 +51,7 @@ class Heartbeat:
         self._states = states = MemberStates(detection.restart_grace)
         self._refresh = refresh = Refresh(own, detection.interval)
         self._probes = probes = Probes(own, detection.suspect_after, states)
-        self._own_line = OwnLine()
+        self._own_line = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes)
         self._leadership = Leadership(own, refresh, states, isolation, recipients, random, detection.fast)
@@ -113,9 +113,9 @@ class Heartbeat:
         match word:
             case Word.REFRESH:
                 return self._epochs.receive(sender, items, now)
-            case Word.CLAIMS:
+            case Word.STATE_UPDATES:
                 return self._dissemination.receive(sender, items, now)
-            case Word.ACCUSE if self._fast:
+            case Word.SUSPECT if self._fast:
                 return self._detector.receive_suspicion(sender, items, now)
             case Word.MISSED:
                 self._detector.receive_missed(sender, items, now)

@@ -15,15 +15,15 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.accusations import Suspicion, Suspicions
-from smeg.liveness.claims import Dissemination
+from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
+from smeg.liveness.suspicions import Suspicion, Suspicions
 from smeg.schedule import Schedule
 from smeg.wire import Word, expect, pack
 
-ACCUSERS = 2
+MIN_SUSPECTING = 2
 """observers that have to suspect a member, at least."""
 QUORUM = 4
 """of eight observers. Of fewer, half."""
@@ -125,7 +125,7 @@ class FailureDetector:
 
     def announce_restart(self) -> list[Message]:
         """Tell the observers that this daemon goes down while its host stays up. They cannot dial a host behind NAT."""
-        payload = pack(Word.ACCUSE, [self._own, bytes([MemberState.DAEMON_DOWN])])
+        payload = pack(Word.SUSPECT, [self._own, bytes([MemberState.DAEMON_DOWN])])
         return self._recipients.send_all(self._recipients.for_heartbeats(), payload)
 
     def _suspect_once(self, suspicion: Suspicion, now: float) -> list[Message]:
@@ -133,7 +133,7 @@ class FailureDetector:
 
     def _suspect(self, suspicion: Suspicion, now: float) -> list[Message]:
         self._suspicions.add_own(suspicion, now)
-        payload = pack(Word.ACCUSE, [suspicion.member, bytes([suspicion.state])])
+        payload = pack(Word.SUSPECT, [suspicion.member, bytes([suspicion.state])])
         return [*self._send_to_observers(suspicion.member, payload), *self._decide(suspicion.member, now)]
 
     def _send_to_observers(self, member: NodeKey, payload: bytes) -> list[Message]:
@@ -205,4 +205,4 @@ class FailureDetector:
         return others | {self._own} if suspicion in self._suspicions.own else others
 
     def _are_enough(self, suspecting: set[NodeKey], member: NodeKey) -> bool:
-        return self._own in suspecting and len(suspecting) >= min(ACCUSERS, len(self._observers(member)))
+        return self._own in suspecting and len(suspecting) >= min(MIN_SUSPECTING, len(self._observers(member)))

@@ -22,7 +22,7 @@ PINGS = 64
 EAGER_ROUNDS = 30
 LATER_PINGS = 4
 """A round has `PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
-ENOUGH = 12
+ENOUGH_CONTACTS = 12
 """contacts."""
 MAX_CONTACTS = 24
 """Includes the members that have found this node by their own pings."""
@@ -68,7 +68,7 @@ class Isolation:
         if not schedule.is_due(self._ping_at):
             return []
         self._ping_at = schedule.now + PING_EVERY
-        if len(self.contacts) >= ENOUGH:
+        if len(self.contacts) >= ENOUGH_CONTACTS:
             return []
         self._rounds += 1
         count = PINGS if self._rounds <= EAGER_ROUNDS else LATER_PINGS

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import METERED_EVERY
+from smeg.liveness.local_health import WITNESSES
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.own_line import WITNESSES
 from smeg.liveness.watched_member import MISSED_AFTER, PRIMARY_OBSERVERS, WatchedMember
 from smeg.model.members import Members
 from smeg.model.rings import NOBODY

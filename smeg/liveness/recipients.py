@@ -58,7 +58,7 @@ class Recipients:
     def update(self, silent_peers: frozenset[NodeKey]) -> None:
         """`silent_peers`: on a client, those of its own peers that have timed out."""
         rings, dead, own = self.members.rings, self._states.dead, self._own
-        self.own_clients = tuple(rings.hanging(own, dead)) if self.is_peer else ()
+        self.own_clients = tuple(rings.clients_of(own, dead)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
         neighbours, observers = rings.neighbours(own, dead), rings.observers(own, dead)
         if silent_peers:

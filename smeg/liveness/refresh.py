@@ -24,7 +24,7 @@ GRACE = 2.0
 KEPT_EPOCHS = 6
 KEPT_LISTS = 4
 """earlier lists of members whose bitmaps can still be read, because other nodes may be a few changes behind."""
-WINDOW = 0.25
+BATCH_TIME = 0.25
 """seconds for which answers are collected before they are passed on; at most an eighth of an interval."""
 FAN_OUT = 2
 """peers to which each batch of answers is passed on."""
@@ -53,7 +53,7 @@ class Refresh:
         self._own = own
         self.interval = interval
         self.grace = min(GRACE, 2 * interval)
-        self.batch_time = min(WINDOW, interval / 8)
+        self.batch_time = min(BATCH_TIME, interval / 8)
         self.epoch = 0
         self._checked = 0
         """The last epoch that was checked for silent members."""

@@ -13,14 +13,14 @@ from typing import Any
 
 from smeg import messages as m
 from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
 from smeg.documents.certificates import EVERYWHERE, AdminCertificate, Grant, Role, new_admin
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
-from smeg.documents.rulings import seal_admin_change, seal_admin_removal
 from smeg.errors import LocalError
-from smeg.local.authority import LIFETIME, Authority, whole
-from smeg.local.neighbours import Neighbours
+from smeg.local.authority import LIFETIME, Authority, integer_argument
+from smeg.local.directory import MemberDirectory
 
 COMMANDS = frozenset({"admin-list", "admin-add", "admin-remove"})
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
@@ -30,7 +30,7 @@ Signed = tuple[tuple[bytes, ...], dict[str, Any]]
 
 
 class Admins:
-    def __init__(self, directory: Neighbours, authority: Authority) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
         self._directory = directory
         self._authority = authority
 
@@ -41,7 +41,7 @@ class Admins:
             case "admin-add":
                 return self._add(node)
             case "admin-remove":
-                return self._remove(node, whole(request.arguments, "undo", 0, 0, LIFETIME))
+                return self._remove(node, integer_argument(request.arguments, "undo", 0, 0, LIFETIME))
         return (), {"mesh": self._authority.mesh, "admins": self._rows(), "root": self._authority.has_root()}
 
     def _rows(self) -> list[dict[str, Any]]:
@@ -71,11 +71,11 @@ class Admins:
         found = [
             member
             for member in everybody.values()
-            if member.standing.countersigner is None and member.standing.serial == admin.serial
+            if member.certified.countersigner is None and member.certified.serial == admin.serial
         ]
         # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
         # precedence.
-        found = [member for member in found if member.standing.admin in own_certificates] or found
+        found = [member for member in found if member.certified.admin in own_certificates] or found
         return found[0] if len(found) == 1 else None
 
     def holders(self) -> list[NodeKey]:
@@ -178,9 +178,9 @@ class Admins:
         still_valid = self._documents_in_use(admin, self._authority.wall() - undo if undo else None)
         own = self._directory.everybody().get(self._directory.own)
         if own is not None and any(
-            standing.admin in self._certificate_hashes(admin)
-            and (standing.invite or standing.certificate)[:PREFIX_BYTES] not in still_valid
-            for standing in own.standing.with_ancestors()
+            certified.admin in self._certificate_hashes(admin)
+            and (certified.invite or certified.certificate)[:PREFIX_BYTES] not in still_valid
+            for certified in own.certified.with_ancestors()
         ):
             raise LocalError(
                 "undo-self", "this would remove this node from the mesh, too", "undo less, and evict the other nodes"
@@ -214,10 +214,10 @@ class Admins:
         certificates = self._certificate_hashes(admin)
         limit = inf if until is None else until
         found = {
-            (standing.invite or standing.certificate)[:PREFIX_BYTES]
+            (certified.invite or certified.certificate)[:PREFIX_BYTES]
             for member in self._directory.everybody().values()
-            for standing in member.standing.with_ancestors()
-            if standing.admin in certificates and standing.serial <= limit
+            for certified in member.certified.with_ancestors()
+            if certified.admin in certificates and certified.serial <= limit
         }
         evicts = [each for each in self._directory.evicts.values() if each.by in certificates and each.at <= limit]
         return frozenset(found | {each.hash[:PREFIX_BYTES] for each in evicts})

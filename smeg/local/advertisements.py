@@ -73,11 +73,11 @@ class OwnAdvertisements:
         """Start publishing after this node was admitted. `record` writes its record, and `known` are its annexes on
         disk."""
         self._own = OwnAnnexes(self._mesh, self._identity, record, known)
-        self._own.see(self._replicated.values())
+        self._own.merge_known(self._replicated.values())
         self._evictions = self._evictions or self._own.body(EVICTED)
         self._publish_at = now if self._own.empty else now + AFTER_START
 
-    def hear(self, message: m.AdvertisementsChanged | m.AnnexesChanged, now: float) -> bool:
+    def update(self, message: m.AdvertisementsChanged | m.AnnexesChanged, now: float) -> bool:
         """Return whether other members know newer annexes of this node than it does itself."""
         if isinstance(message, m.AdvertisementsChanged):
             self._advertisements, self._dirty = message, True
@@ -85,7 +85,7 @@ class OwnAdvertisements:
         annexes = message.annexes.get(self._node, {})
         if annexes is not self._replicated:
             self._replicated = annexes
-            if self._own is not None and self._own.see(annexes.values()):
+            if self._own is not None and self._own.merge_known(annexes.values()):
                 self._dirty = True
                 self._publish_at = max(self._publish_at, now + AFTER_SURPRISE)
                 self._evictions = self._evictions or self._own.body(EVICTED)
@@ -149,7 +149,7 @@ class OwnAdvertisements:
         chosen = choose(self._mesh, self._advertisements.advertisements, self._advertisements.foreign_proofs, room)
         self._report_left_out(chosen.left_out)
         advertised = bodies(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
-        documents = self._own.want({**own, **advertised})
+        documents = self._own.set_wanted({**own, **advertised})
         if documents:
             self._publish_at = now + APART
         return documents

@@ -46,7 +46,7 @@ class OwnAnnexes:
         annex = self._newest.get(label)
         return annex.body if annex is not None else b""
 
-    def see(self, annexes: Iterable[Annex]) -> bool:
+    def merge_known(self, annexes: Iterable[Annex]) -> bool:
         """Take in the annexes that other members know. Return whether any of them is newer than what is known here."""
         # The list makes sure that all annexes are taken in: `any` would stop at the first newer one.
         return any([self._merge_one(annex) for annex in annexes])
@@ -59,7 +59,7 @@ class OwnAnnexes:
         self._record.raise_counter(annex.counter)
         return True
 
-    def want(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
+    def set_wanted(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
         """The annexes to publish, in this order, so that exactly `bodies` are in effect. Empty if they are already.
         `bodies` has at most `MOST` labels."""
         assert len(bodies) <= MOST, "what there is room for was chosen before"
@@ -81,7 +81,7 @@ class OwnAnnexes:
         return tuple(documents)
 
     def _write(self, label: str, body: bytes) -> bytes:
-        node, counter = self._record.standing.node, self._record.next_counter()
+        node, counter = self._record.certified.node, self._record.next_counter()
         document = seal_annex(self._mesh, node, label, counter, body, self._identity)
         self._newest[label] = read_annex(document)
         return document.raw
@@ -106,4 +106,4 @@ class OwnAnnexes:
         """Raise `LocalError` if this body cannot be written as an annex."""
         known = self._newest.get(label)
         if known is None or known.body != body:
-            seal_annex(self._mesh, self._record.standing.node, label, MAX_COUNTER, body, self._identity)
+            seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)

@@ -15,6 +15,7 @@ from typing import Any
 from smeg.clock import check_clock
 from smeg.dns_labels import WORDS, meant, spelt
 from smeg.documents.addresses import NODE_ID, ids_beginning, mesh_id, node_id
+from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
     EVERYWHERE,
     MAX_USES,
@@ -29,7 +30,6 @@ from smeg.documents.certificates import (
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, NodeKey, Secret, new_secret, node_key, x25519_public
 from smeg.documents.records import Member
-from smeg.documents.rulings import root_certificate
 from smeg.documents.signed_settings import Setting, seal_setting
 from smeg.documents.tokens import MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
@@ -44,7 +44,7 @@ ROOT_KEY_ATTEMPTS = 1000
 """Attempts to find a mesh id with a free IPv4 network. There are 256 networks."""
 
 
-def found(
+def create_mesh(
     name: str,
     identity: Secret,
     curve: Secret,
@@ -168,8 +168,8 @@ class Authority:
         """
         admin, seed = self.admin()
         check_clock(self.wall())
-        uses = whole(arguments, "uses", 1, 1, MAX_USES)
-        lifetime = whole(arguments, "expires", 24 * 3600, 1, LIFETIME)
+        uses = integer_argument(arguments, "uses", 1, 1, MAX_USES)
+        lifetime = integer_argument(arguments, "expires", 24 * 3600, 1, LIFETIME)
         try:
             role = Role(arguments.get("role", "peer"))
             prefixes = tuple(ipv4.read(str(prefix)) for prefix in arguments.get("prefixes") or ())
@@ -236,7 +236,7 @@ def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]
     return found
 
 
-def whole(arguments: Mapping[str, Any], name: str, default: int, low: int, high: int) -> int:
+def integer_argument(arguments: Mapping[str, Any], name: str, default: int, low: int, high: int) -> int:
     """An argument of a request that has to be a whole number from `low` to `high`. Raises `LocalError`."""
     value = arguments.get(name, default)
     if isinstance(value, float) and value.is_integer():

@@ -42,17 +42,17 @@ class Code:
     number: int
     words: str = field(repr=False)
     """Both words, with a dash between them."""
-    place: Endpoint
+    endpoint: Endpoint
     inner: Endpoint | None = None
     """The address for machines behind the same router."""
 
     @property
-    def places(self) -> tuple[Endpoint, ...]:
+    def dial_endpoints(self) -> tuple[Endpoint, ...]:
         """The addresses to ask for the token, in this order."""
-        return (self.place,) if self.inner is None else (self.place, self.inner)
+        return (self.endpoint,) if self.inner is None else (self.endpoint, self.inner)
 
     def __str__(self) -> str:
-        texts = (endpoint.host if endpoint.port == DEFAULT_PORT else str(endpoint) for endpoint in self.places)
+        texts = (endpoint.host if endpoint.port == DEFAULT_PORT else str(endpoint) for endpoint in self.dial_endpoints)
         return f"{self.number}-{self.words}@{','.join(texts)}"
 
 
@@ -93,7 +93,7 @@ def _parse_address(text: str) -> Endpoint:
 
 
 @dataclass(slots=True)
-class Offer:
+class ActiveCode:
     """A token that can be had for a code."""
 
     words: str = field(repr=False)
@@ -102,14 +102,14 @@ class Offer:
     attempts: int = ATTEMPTS
 
 
-class Offers:
+class ActiveCodes:
     """The valid codes of this machine. `entropy` returns the given number of random bytes, `wall` the seconds since
     1970. Codes are never written to disk."""
 
     def __init__(self, entropy: Callable[[int], bytes], wall: Callable[[], float] = lambda: 0.0) -> None:
         self._entropy = entropy
         self._wall = wall
-        self._offers: dict[int, Offer] = {}
+        self._offers: dict[int, ActiveCode] = {}
         self._recent_numbers: deque[int] = deque(maxlen=NUMBERS - MOST)
         """The numbers that were used recently."""
 
@@ -125,10 +125,10 @@ class Offers:
         self._recent_numbers.append(number)
         one, two = self._entropy(2)
         words = f"{FIRST[one]}-{SECOND[two]}"
-        self._offers[number] = Offer(words, token, ends)
+        self._offers[number] = ActiveCode(words, token, ends)
         return number, words
 
-    def attempt(self, number: int, now: float) -> Offer | None:
+    def attempt(self, number: int, now: float) -> ActiveCode | None:
         """Count an attempt to get the token of this code. None if the code is not valid."""
         self.expire(now)
         offer = self._offers.get(number)
@@ -138,7 +138,7 @@ class Offers:
                 del self._offers[number]
         return offer
 
-    def end(self, number: int, offer: Offer) -> None:
+    def end(self, number: int, offer: ActiveCode) -> None:
         """Remove a code that has been used. By now its number may belong to another code, which stays."""
         if self._offers.get(number) is offer:
             del self._offers[number]
@@ -151,7 +151,7 @@ class Offers:
         return min((offer.ends for offer in self._offers.values()), default=None)
 
 
-def inner_place(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | None:
+def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | None:
     """If a machine publishes its router's address: its own address in the network behind that router."""
     if is_private(published.host):
         return None
@@ -159,7 +159,7 @@ def inner_place(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | No
     return next((each for each in inner if (":" in each.host) == (":" in published.host)), None)
 
 
-def best_place(endpoints: list[Endpoint]) -> Endpoint | None:
+def easiest_endpoint(endpoints: list[Endpoint]) -> Endpoint | None:
     """The address of a machine that is easiest to type: a DNS name, else IPv4, else IPv6."""
     usable = [each for each in endpoints if is_dialable(each.host)]
 

@@ -11,14 +11,14 @@ from collections import defaultdict
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import part_of, seal_confirmation
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
 from smeg.documents.removes import confirmation_key
-from smeg.documents.rulings import part_of, seal_confirmation
 from smeg.errors import Problem
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.membership.roster import Verdict
 
 ALARM = "token-overdrawn"
@@ -28,7 +28,7 @@ between two regular checks."""
 
 
 class Confirming:
-    def __init__(self, directory: Neighbours, authority: Authority, admins: Admins) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority, admins: Admins) -> None:
         self._directory = directory
         self._authority = authority
         self._admins = admins
@@ -64,7 +64,7 @@ class Confirming:
         if not (due or regular_check) or not self._directory.admins or self._admins.first_up() != self._directory.own:
             return []
         if regular_check and now >= self._check_at:
-            invited = {member.key for member in self._directory.members() if member.standing.invite is not None}
+            invited = {member.key for member in self._directory.members() if member.certified.invite is not None}
             due |= invited & self._invited_at_last_check
             self._invited_at_last_check, self._check_at = invited, now + CONFIRM_AFTER
         if not self._authority.is_admin():

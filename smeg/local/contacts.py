@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.tokens import MAX_CONTACTS, Contact
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Purpose, Saving
 from smeg.membership.introductions import presentation
 from smeg.membership.range_digest import EMPTY
@@ -33,7 +33,7 @@ AGAIN = 2.0
 
 
 class StoredContacts:
-    def __init__(self, directory: Neighbours, saving: Saving) -> None:
+    def __init__(self, directory: MemberDirectory, saving: Saving) -> None:
         self._directory = directory
         self._saving = saving
         self._refresh_at: float | None = None
@@ -43,7 +43,7 @@ class StoredContacts:
     def report_code_endpoints(self) -> list[Message]:
         """Report the endpoints at which the short codes of members were answered, if they have changed."""
         endpoints = self._code_endpoints()
-        if endpoints == self._reported.places:
+        if endpoints == self._reported.endpoints:
             return []
         self._reported = m.MembersFoundAt(self._reported.mesh, self._reported.version + 1, endpoints)
         return [self._reported]

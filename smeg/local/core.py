@@ -22,14 +22,15 @@ from smeg.local.admins import Admins
 from smeg.local.authority import Authority
 from smeg.local.confirming import Confirming
 from smeg.local.contacts import Introduction, StoredContacts
+from smeg.local.directory import MemberDirectory
+from smeg.local.history_lists import HistoryLists
 from smeg.local.invitations import Invitations
 from smeg.local.joining import Joining, JoinKeys, Stage
-from smeg.local.listing import HistoryLists
+from smeg.local.leaving import Leaving
+from smeg.local.membership_alarms import WARNING, OwnStanding
 from smeg.local.mesh_rules import MeshRules
-from smeg.local.neighbours import Neighbours
 from smeg.local.own_certificate import OwnCertificate
 from smeg.local.own_role import OwnRole
-from smeg.local.parting import Leaving
 from smeg.local.presence_reports import PresenceReporter
 from smeg.local.progress import Progress, State
 from smeg.local.publishing import Publishing
@@ -40,8 +41,7 @@ from smeg.local.requests import command_handlers
 from smeg.local.restored import Restored
 from smeg.local.saving import Purpose, Saving
 from smeg.local.settings import Keys, MeshSettings, Origin
-from smeg.local.standing import WARNING, OwnStanding
-from smeg.local.vouching import StaticClientHost
+from smeg.local.static_client_host import StaticClientHost
 from smeg.model.stored import StoredMesh
 from smeg.moved import departed
 from smeg.schedule import Schedule, act_until_settled
@@ -85,7 +85,7 @@ class Mesh:
 
         progress = self._progress = Progress()
         saving = self._saving = Saving(stored)
-        directory = self._directory = Neighbours(node, stored.name)
+        directory = self._directory = MemberDirectory(node, stored.name)
         publishing = self._publishing = Publishing(node, keys, settings, progress, saving)
         authority = self._authority = Authority(stored, verifier, entropy, wall, keys.identity)
 
@@ -285,7 +285,7 @@ class Mesh:
         if checked:
             self._publishing.advertisements.renew(self._renewing.annex_body())
         out = self._certificate.adopt_newer(schedule)
-        own, wall = self._publishing.writer.standing, self._wall()
+        own, wall = self._publishing.writer.certified, self._wall()
         ends_soon = own.expires - wall < WARNING
         # The warning is over as soon as an admin has renewed the certificate.
         if checked or (self._standing.warned and not ends_soon):
@@ -296,7 +296,7 @@ class Mesh:
         if checked and self._history_lists.is_due(now):
             out.append(m.HistoryAsked(self._mesh))
         out += self._confirming.alarms()
-        signed += [*self._invitations.end_expired(schedule), *self._rules.look(schedule)]
+        signed += [*self._invitations.end_expired(schedule), *self._rules.act(schedule)]
         return out + self._publish_as_admin(signed, now)
 
     def _publish_as_admin(self, signed: list[tuple[bytes, ...]], now: float) -> list[Message]:
@@ -343,12 +343,12 @@ class Mesh:
         if joining.stage is Stage.ASKING:
             return out
         self._joining = None
-        if joining.stage is Stage.FAILED or joining.standing is None:
+        if joining.stage is Stage.FAILED or joining.certified is None:
             return self._end(joining.why_failed(self._wall()))
         now = schedule.now
-        self._publishing.join(joining.standing, joining.counter, now)
+        self._publishing.join(joining.certified, joining.counter, now)
         self._presence.begin(self._publishing.writer, None, now)
-        admission = tuple(joining.chain.ancestry([joining.standing.credential]))
+        admission = tuple(joining.chain.ancestry([joining.certified.credential]))
         self._saving.stored = replace(self._saving.stored, admission=admission, contacts=joining.contacts())
         return self._save_entry(now, settled_at=now + ALONE, rules=tuple(joining.rules))
 

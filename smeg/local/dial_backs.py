@@ -1,8 +1,8 @@
 """Dials members that want to know whether they can be dialled (`reachability`).
 
 A member is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
-IPv6, on the same link (`edges/gossip/own_places.py`). The rate is limited. So no member can have others send packets to
-a stranger.
+IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
+packets to a stranger.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class DialBacks:
         if member is None:
             return []
         pinged = str(member.address) if member.record.protocol >= PINGS_SINCE else ""
-        can_be_dialled = member.standing.role is Role.PEER and member.record.wireguard
+        can_be_dialled = member.certified.role is Role.PEER and member.record.wireguard
         if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
             return []
         round_number = int.from_bytes(number, "big")

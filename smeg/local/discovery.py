@@ -43,7 +43,7 @@ class Discovery:
         self._dials: Counter[Address] = Counter()
         """How many other members were dialled because of each address since the last agreement."""
 
-    def hear(self, curve: bytes, raw: bytes) -> None:
+    def add_report(self, curve: bytes, raw: bytes) -> None:
         """Take in the address from which a connection came, as the member with this CURVE key reports it."""
         address = seen_address(raw)
         if address is None:

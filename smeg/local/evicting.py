@@ -14,16 +14,16 @@ from dataclasses import dataclass
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import ids_beginning, node_id
+from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.records import MAX_ADMITTED, Member, Standing
+from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
 from smeg.documents.removes import Eviction, key_prefixes, read_remove, seal_evict
-from smeg.documents.rulings import seal_lasting
 from smeg.errors import LocalError
 from smeg.local.admins import Admins, Signed
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Saving
-from smeg.local.vouching import StaticClientHost
+from smeg.local.static_client_host import StaticClientHost
 
 MAX_REASON = 200
 """bytes."""
@@ -32,7 +32,7 @@ MAX_REASON = 200
 class Evicting:
     def __init__(
         self,
-        directory: Neighbours,
+        directory: MemberDirectory,
         authority: Authority,
         admins: Admins,
         static_clients: StaticClientHost,
@@ -75,11 +75,11 @@ class Evicting:
             removed |= {each.key for each in effects.removed}
             # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
             # member. Such a member needs an eviction of its own, so it is added to the list of this loop.
-            evicted += [each for each in effects.removed if each.standing.parent is None and each not in evicted]
+            evicted += [each for each in effects.removed if each.certified.parent is None and each not in evicted]
         return tuple(dict.fromkeys(documents)), {
             "evicted": target.record.name if target is not None else name,
             "node": node_id(node),
-            "tunnels": [wireguard_text(member.standing.wireguard) for member in evicted],
+            "tunnels": [wireguard_text(member.certified.wireguard) for member in evicted],
             "guests": [
                 {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
                 for member in sorted(affected.values(), key=lambda member: member.record.name)
@@ -101,7 +101,7 @@ class Evicting:
     def _former_countersigner(self, id_prefix: str) -> NodeKey | None:
         """A node that is no longer a member, but has admitted some members."""
         everybody, id_matches = self._directory.everybody(), ids_beginning(id_prefix)
-        countersigners = {member.standing.countersigner for member in everybody.values()}
+        countersigners = {member.certified.countersigner for member in everybody.values()}
         found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
         return found[0] if len(found) == 1 else None
 
@@ -114,11 +114,11 @@ class Evicting:
                 f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}",
                 "invite these members again first",
             )
-        mesh, wall, by, standing = self._authority.mesh, self._authority.wall(), admin.document, target.standing
+        mesh, wall, by, certified = self._authority.mesh, self._authority.wall(), admin.document, target.certified
         kept, all_kept = key_prefixes(effects.kept), key_prefixes(effects.kept | effects.same_invite)
         reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
         document = seal_evict(
-            mesh, target.key, standing.serial, by, seed, kept, reason, standing.entrance, more={"at": wall}
+            mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, more={"at": wall}
         )
         eviction = read_remove(document)
         assert isinstance(eviction, Eviction)
@@ -157,7 +157,7 @@ class EvictionEffects:
 
 def admitted_by(everybody: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
     """The members that this node has admitted itself."""
-    return [member for _, member in sorted(everybody.items()) if member.standing.countersigner == node]
+    return [member for _, member in sorted(everybody.items()) if member.certified.countersigner == node]
 
 
 def admitted_below(everybody: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
@@ -181,15 +181,17 @@ def effects_of_evicting(
     # A node has several standings if an admin has renewed its certificate. The members that it had admitted before
     # depend on the old one.
     standings = {
-        standing.credential: standing for member in everybody.values() for standing in member.standing.with_ancestors()
+        certified.credential: certified
+        for member in everybody.values()
+        for certified in member.certified.with_ancestors()
     }
-    invite = target.standing.entrance
+    invite = target.certified.joined_with
 
-    def depends_on_target(standing: Standing) -> bool:
-        return any(each.countersigner == target.key for each in standing.with_ancestors())
+    def depends_on_target(certified: CertifiedNode) -> bool:
+        return any(each.countersigner == target.key for each in certified.with_ancestors())
 
-    def is_trusted(standing: Standing) -> bool:
-        return standing.node not in quarantined and (invite is None or standing.entrance != invite)
+    def is_trusted(certified: CertifiedNode) -> bool:
+        return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
 
     kept = {each.node for each in standings.values() if each.countersigner == target.key and is_trusted(each)}
     # The eviction of a quarantined node makes room for others in quarantine. Any other eviction must release nobody.

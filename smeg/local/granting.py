@@ -17,7 +17,7 @@ from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.renewing import Renewing
 from smeg.local.saving import Saving
 from smeg.local.tagging import Tagging
@@ -25,7 +25,7 @@ from smeg.model.ipv4 import plain, read
 
 
 class Granting:
-    def __init__(self, directory: Neighbours, authority: Authority, renewing: Renewing, saving: Saving) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority, renewing: Renewing, saving: Saving) -> None:
         self._directory = directory
         self._authority = authority
         self._renewing = renewing

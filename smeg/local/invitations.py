@@ -16,17 +16,17 @@ from typing import Any
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import is_expiry, seal_lasting
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.documents.records import MAX_ADMITTED, Member
-from smeg.documents.removes import Eviction, cancelled_at, key_prefixes, read_remove, seal_evict
-from smeg.documents.rulings import is_expiry, seal_lasting
+from smeg.documents.removes import Eviction, cancellation_key, key_prefixes, read_remove, seal_evict
 from smeg.documents.signing import document_hash
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.local.authority import Authority
+from smeg.local.directory import MemberDirectory
 from smeg.local.granting import grant_as_json
-from smeg.local.neighbours import Neighbours
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.tagging import Tagging
@@ -44,7 +44,7 @@ class Invitations:
     """`curve` is this node's secret CURVE key. Tokens contain the public one."""
 
     def __init__(
-        self, curve: Secret, directory: Neighbours, authority: Authority, publishing: Publishing, saving: Saving
+        self, curve: Secret, directory: MemberDirectory, authority: Authority, publishing: Publishing, saving: Saving
     ) -> None:
         self._curve = curve
         self._directory = directory
@@ -102,7 +102,7 @@ class Invitations:
         # Nodes that have left are listed, too, because the credentials of the members that they admitted depend on
         # theirs.
         standings = (
-            each for member in self._directory.everybody().values() for each in member.standing.with_ancestors()
+            each for member in self._directory.everybody().values() for each in member.certified.with_ancestors()
         )
         staying = {member.key for member in users} | {each.node for each in standings if each.invite == invite}
         answer = {"id": _token_id(invite), "used_by": sorted(member.record.name for member in users)}
@@ -154,7 +154,7 @@ class Invitations:
             message = f"{len(staying)} members have joined by this token; one of more than {MAX_ADMITTED} only expires"
             raise LocalError("too-many-admitted", message, "evict those who should not be in the mesh")
         mesh, wall, by = self._authority.mesh, self._authority.wall(), admin.document
-        end = read_remove(seal_evict(mesh, cancelled_at(invite), wall, by, seed, frozenset(), "", invite))
+        end = read_remove(seal_evict(mesh, cancellation_key(invite), wall, by, seed, frozenset(), "", invite))
         assert isinstance(end, Eviction)
         return by.raw, seal_lasting(mesh, end, by, seed, key_prefixes(staying), True, wall).raw
 
@@ -181,8 +181,8 @@ class Invitations:
         """The nodes in the mesh, by the invitation with which they joined."""
         found: defaultdict[bytes, list[Member]] = defaultdict(list)
         for member in self._directory.everybody().values():
-            if member.standing.entrance is not None:
-                found[member.standing.entrance].append(member)
+            if member.certified.joined_with is not None:
+                found[member.certified.joined_with].append(member)
         return found
 
 

@@ -6,14 +6,14 @@ from typing import Any
 
 from smeg.errors import LocalError
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.model.ipv4 import NONE, PRIVATE, SETTING, network_of, read_range
 
 COMMAND = "set-ipv4"
 
 
 def set_ipv4(
-    mesh: str, wanted: str, neighbours: Neighbours, authority: Authority
+    mesh: str, wanted: str, neighbours: MemberDirectory, authority: Authority
 ) -> tuple[tuple[bytes, ...], dict[str, Any]]:
     """The documents to publish, and the answer. There are no documents if nothing changes. `wanted` is a network,
     `NONE`, or empty for the network that the mesh has already. Raises `LocalError`."""

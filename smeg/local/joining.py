@@ -19,16 +19,16 @@ from smeg.documents.certificates import Certificate, Countersignature, Grant, ne
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
-from smeg.documents.records import Record, Standing
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Eviction, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
 from smeg.documents.tokens import Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem
 from smeg.local.contacts import StoredContacts, introduce
+from smeg.local.membership_alarms import OwnStanding
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
-from smeg.local.standing import OwnStanding
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.schedule import Schedule
@@ -75,7 +75,7 @@ class Joining:
         self.token = token
         self.stage = Stage.ASKING
         self.problem: Problem | None = None
-        self.standing: Standing | None = None
+        self.certified: CertifiedNode | None = None
         self.rules: dict[bytes, None] = {}
         """The documents with the rules of the mesh, each after the certificate of its admin."""
         self.counter = 0
@@ -234,7 +234,7 @@ class Joining:
         for key, certificate in list(self._received_certificates.items()):
             if isinstance(certificate, Countersignature) and certificate.certificate == self.certificate.hash:
                 try:
-                    self.standing = self.chain.establish(key, self._received_certificates)
+                    self.certified = self.chain.establish(key, self._received_certificates)
                 except MissingDocuments:
                     continue
                 self.stage = Stage.ADMITTED
@@ -277,7 +277,7 @@ def join_again(
     standing.check_member()
     stored, arguments = saving.stored, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-    check_no_change(stored.name, publishing.writer.standing.grant, publishing.settings.ask_for(token.invite.grant))
+    check_no_change(stored.name, publishing.writer.certified.grant, publishing.settings.ask_for(token.invite.grant))
     out = introduce(stored, publishing.record, token.contacts)
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0], now)

@@ -9,8 +9,8 @@ from typing import Any
 from smeg import messages as m
 from smeg.documents.signed_settings import Setting, versions
 from smeg.errors import LocalError
-from smeg.local.authority import Authority, whole
-from smeg.local.neighbours import Neighbours
+from smeg.local.authority import Authority, integer_argument
+from smeg.local.directory import MemberDirectory
 from smeg.model.enforced_rules import SETTING
 from smeg.rules.signed_rules import NO_RULES, SignedRules, pack, rules_of
 from smeg.schedule import Schedule
@@ -29,7 +29,7 @@ Signed = tuple[tuple[bytes, ...], dict[str, Any]]
 class MeshRules:
     """`wall` gives seconds since 1970."""
 
-    def __init__(self, neighbours: Neighbours, authority: Authority, wall: Callable[[], int]) -> None:
+    def __init__(self, neighbours: MemberDirectory, authority: Authority, wall: Callable[[], int]) -> None:
         self._neighbours = neighbours
         self._authority = authority
         self._wall = wall
@@ -55,12 +55,12 @@ class MeshRules:
 
     def _apply(self, arguments: Mapping[str, Any], present: Setting | None) -> Signed:
         version = arguments.get("version")
-        based_on = None if version is None else whole(arguments, "version", 0, 0, LAST_VERSION)
+        based_on = None if version is None else integer_argument(arguments, "version", 0, 0, LAST_VERSION)
         if present is not None and arguments.get("replace") is not True and self._changed_by_others(based_on):
             message = f"another admin has changed the rules since: the mesh has version {present.version}"
             hint = "see it with `smeg-cli rules show`, or replace it with `smeg-cli rules apply --replace`"
             raise LocalError("rules-changed", message, hint)
-        trial = whole(arguments, "trial", 0, 0, LONGEST_TRIAL)
+        trial = integer_argument(arguments, "trial", 0, 0, LONGEST_TRIAL)
         names = arguments.get("names")
         if not isinstance(names, dict):
             raise LocalError("bad-argument", "the rules were not checked", "use `smeg-cli rules apply`")
@@ -89,7 +89,7 @@ class MeshRules:
     def _present(self) -> Setting | None:
         return self._neighbours.settings().get(SETTING)
 
-    def look(self, schedule: Schedule) -> Iterator[tuple[bytes, ...]]:
+    def act(self, schedule: Schedule) -> Iterator[tuple[bytes, ...]]:
         """The documents that bring the former rules back, if the time of a trial is over. Other admins do so, too, but
         later, in case the one that began it is off."""
         present = self._present()

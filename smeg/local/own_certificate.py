@@ -14,10 +14,10 @@ from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import NodeCertificate
 from smeg.documents.keys import NodeKey, base64, x25519_public
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.publishing import Publishing
 from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import verify_admission
@@ -31,13 +31,13 @@ class _Offer:
     renewed_at: int
     admission: tuple[bytes, ...]
     """The admin's certificate, and the new one of this node."""
-    standing: Standing
+    certified: CertifiedNode
 
 
 class OwnCertificate:
     def __init__(
         self,
-        directory: Neighbours,
+        directory: MemberDirectory,
         publishing: Publishing,
         saving: Saving,
         verifier: Verifier,
@@ -65,9 +65,9 @@ class OwnCertificate:
         if offer is None:
             return []
         writer, now = self._publishing.writer, schedule.now
-        if offer.standing.wireguard != writer.standing.wireguard:
-            return self._rekeying.switch_key(offer.admission, offer.standing, now, on_failed=self._keep_old)
-        self._publishing.use_certificate(offer.standing)
+        if offer.certified.wireguard != writer.certified.wireguard:
+            return self._rekeying.switch_key(offer.admission, offer.certified, now, on_failed=self._keep_old)
+        self._publishing.use_certificate(offer.certified)
         record = writer.revise()
         assert record is not None, "it names another credential"
         return self._saving.save_files(
@@ -80,7 +80,7 @@ class OwnCertificate:
         )
 
     def _adopted(self, now: float) -> list[Message]:
-        stored, credential = self._saving.stored, self._publishing.writer.standing.credential
+        stored, credential = self._saving.stored, self._publishing.writer.certified.credential
         self._rekeying.publish_request()
         return [m.Countersign(stored.id, credential), m.Admitted(stored.id, stored.admission)]
 
@@ -96,7 +96,7 @@ class OwnCertificate:
         offers = list(self._offers())
         if not offers:
             return None
-        stored, current = self._saving.stored, self._publishing.writer.standing
+        stored, current = self._saving.stored, self._publishing.writer.certified
         own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
         since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
         planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
@@ -104,8 +104,8 @@ class OwnCertificate:
             offer
             for offer in offers
             if offer.renewed_at > since
-            and (offer.standing.node, offer.standing.curve) == (current.node, current.curve)
-            and offer.standing.wireguard in (current.wireguard, planned)
+            and (offer.certified.node, offer.certified.curve) == (current.node, current.curve)
+            and offer.certified.wireguard in (current.wireguard, planned)
         )
         return max(usable, key=lambda offer: (offer.renewed_at, offer.admission[-1]), default=None)
 
@@ -119,5 +119,5 @@ class OwnCertificate:
                 certificate = self._verifier.read(raw)
                 if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
                     admission = admins[certificate.issuer].document.raw, raw
-                    standing = verify_admission(self._saving.stored.id, admission, self._verifier)
-                    yield _Offer(renewed_at(certificate), admission, standing)
+                    certified = verify_admission(self._saving.stored.id, admission, self._verifier)
+                    yield _Offer(renewed_at(certificate), admission, certified)

@@ -18,7 +18,7 @@ from smeg.local.dial_backs import DialBacks
 from smeg.local.progress import Progress
 from smeg.local.publishing import Publishing
 from smeg.local.reachability import Dialability, Reachability
-from smeg.local.settings import Wish
+from smeg.local.settings import RoleSetting
 from smeg.schedule import Schedule
 from smeg.wire import Word
 
@@ -84,11 +84,11 @@ class OwnRole:
         if not self._progress.active:
             return []
         publishing, reachability = self._publishing, self._reachability
-        may_be_peer = publishing.writer.standing.role is Role.PEER
+        may_be_peer = publishing.writer.certified.role is Role.PEER
         if not self._resumed:
             self._resumed, reachability.dialability = True, Dialability(publishing.settings.found)
             reachability.address = publishing.settings.translated
-        is_automatic = self._can_be_tested and publishing.settings.role == Wish.AUTO
+        is_automatic = self._can_be_tested and publishing.settings.role == RoleSetting.AUTO
         # A node with devices stays a peer. They can connect only to this node, and may be on its own network.
         reachability.active = may_be_peer and is_automatic and not publishing.has_static_clients
         if is_automatic:
@@ -101,7 +101,7 @@ class OwnRole:
 
     def _why(self, may_be_peer: bool) -> str:
         """The reason for the role, if the record does not show it."""
-        is_automatic = self._publishing.settings.role == Wish.AUTO
+        is_automatic = self._publishing.settings.role == RoleSetting.AUTO
         if not may_be_peer or not is_automatic or self._publishing.writer.role is Role.CLIENT:
             return ""
         if self._publishing.has_static_clients:

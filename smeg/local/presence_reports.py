@@ -8,10 +8,17 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
 
-from smeg.documents.attendance import DAY, KEY_PREFIX_BYTES, MAX_NAMED, MAX_NAMED_UP, Attendance, read_attendance
 from smeg.documents.keys import NodeKey
+from smeg.documents.presence_reports import (
+    DAY,
+    KEY_PREFIX_BYTES,
+    MAX_NAMED,
+    MAX_NAMED_UP,
+    PresenceReport,
+    read_presence_report,
+)
 from smeg.documents.records import Record
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
@@ -26,7 +33,7 @@ after the same time."""
 class PresenceReporter:
     """`wall` gives seconds since 1970. All days are counted from 1970."""
 
-    def __init__(self, directory: Neighbours, wall: Callable[[], int]) -> None:
+    def __init__(self, directory: MemberDirectory, wall: Callable[[], int]) -> None:
         self._own = directory.own
         self._directory = directory
         self._wall = wall
@@ -38,7 +45,7 @@ class PresenceReporter:
         self._needs_recheck = False
         """Whether some of the members in the last report may be off."""
         self._previously_seen: Mapping[bytes, int] = {}
-        """`Attendance.seen` of the report before."""
+        """`PresenceReport.seen` of the report before."""
         self._check_at: float | None = None
         self._no_check_before = 0.0
 
@@ -48,12 +55,12 @@ class PresenceReporter:
     def begin(self, writer: OwnRecordWriter, before: Record | None, now: float) -> None:
         """Set the report for the first record after a start. `before` is the last record from an earlier start."""
         self._check_at = self._no_check_before = now + STARTUP_GRACE
-        today, self._admission_day = self._wall() // DAY, writer.standing.serial // DAY
-        report = read_attendance(before.attendance) if before is not None else None
+        today, self._admission_day = self._wall() // DAY, writer.certified.serial // DAY
+        report = read_presence_report(before.presence_report) if before is not None else None
         if report is None:
             # A node that ran an older version was there, although its record does not say so.
             self._up_since = self._admission_day
-            report = Attendance(max(today, self._admission_day), self._up_since)
+            report = PresenceReport(max(today, self._admission_day), self._up_since)
         else:
             self._clock_was_wrong = today < report.day
             self._up_since = report.since if today <= report.day + LONG_ABSENCE else today
@@ -64,7 +71,7 @@ class PresenceReporter:
         if not schedule.is_due(self._check_at):
             return
         self._check_at = None
-        last, today = read_attendance(writer.wanted.attendance), self._today()
+        last, today = read_presence_report(writer.wanted.presence_report), self._today()
         if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
             return
         self._needs_recheck = not self._needs_recheck
@@ -74,7 +81,7 @@ class PresenceReporter:
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
             self._up_since = today
         self._clock_was_wrong = False
-        writer.set_attendance(Attendance(today, min(self._up_since, today), self._last_seen_days(today)).packed())
+        writer.set_attendance(PresenceReport(today, min(self._up_since, today), self._last_seen_days(today)).packed())
 
     def _today(self) -> int | None:
         """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
@@ -82,12 +89,12 @@ class PresenceReporter:
         today = self._wall() // DAY
         if today >= self._admission_day:
             return today
-        reports = (read_attendance(member.record.attendance) for member in self._directory.members())
+        reports = (read_presence_report(member.record.presence_report) for member in self._directory.members())
         days = sorted(each.day for each in reports if each is not None)[-2:]
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
-        """When this node saw the members that come next after it, as `Attendance.seen` needs it."""
+        """When this node saw the members that come next after it, as `PresenceReport.seen` needs it."""
         members = self._directory.sorted_keys()
         own = bisect_left(members, self._own)
         found: dict[bytes, int] = {}
@@ -105,7 +112,7 @@ class PresenceReporter:
         """The last day on which a member was there, as far as is known."""
         if self._directory.is_up(node):
             return today
-        report = read_attendance(self._directory.record(node).attendance)
+        report = read_presence_report(self._directory.record(node).presence_report)
         # The date in the member's own record counts for a month, because the other nodes may not have checked in this
         # time.
         own_day = report.day if report is not None and 0 <= today - report.day < MONTH else 0
@@ -113,5 +120,8 @@ class PresenceReporter:
         if prefix in self._previously_seen:
             return max(own_day, self._previously_seen[prefix])
         # This node has not named the member before, but others may have seen it.
-        reports = (read_attendance(self._directory.record(other).attendance) for other in self._directory.sorted_keys())
+        reports = (
+            read_presence_report(self._directory.record(other).presence_report)
+            for other in self._directory.sorted_keys()
+        )
         return max([own_day, *(each.seen.get(prefix, 0) for each in reports if each is not None)]) or None

@@ -14,9 +14,9 @@ from random import Random
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_address
-from smeg.documents.card import Card
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Record, Standing
+from smeg.documents.profile import NodeProfile
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.signing import Document
 from smeg.local.advertisements import OwnAdvertisements
 from smeg.local.progress import Progress
@@ -25,8 +25,8 @@ from smeg.local.relay import OwnRelay
 from smeg.local.remembered import Remembered
 from smeg.local.saving import Purpose, Saving
 from smeg.local.second_daemon import SecondDaemon
-from smeg.local.settings import Keys, MeshSettings, Wish
-from smeg.membership.namesakes import NameConflictCheck
+from smeg.local.settings import Keys, MeshSettings, RoleSetting
+from smeg.membership.name_conflicts import NameConflictCheck
 from smeg.model.enforced_rules import body as body_of_rules
 from smeg.model.members import Members
 from smeg.model.role_reasons import CHOSEN, METERED
@@ -80,11 +80,11 @@ class Publishing:
     @property
     def address(self) -> IPv6Address:
         """The address of this node in the mesh."""
-        return overlay_address(self._mesh, self.writer.standing.wireguard, self.record.collision)
+        return overlay_address(self._mesh, self.writer.certified.wireguard, self.record.collision)
 
-    def use_certificate(self, standing: Standing) -> None:
+    def use_certificate(self, certified: CertifiedNode) -> None:
         """Use another certificate from now on. The next record names it."""
-        self.writer.standing = standing
+        self.writer.certified = certified
         self._apply_settings()
 
     # Beginning.
@@ -96,29 +96,29 @@ class Publishing:
             self.settings = replace(self.settings, found=known.record.client)
         if known.record is not None:
             self.settings = replace(self.settings, translated=self.settings.nat_address_in(known.record))
-        writer = self._new_writer(known.standing)
+        writer = self._new_writer(known.certified)
         if known.record is not None:
             writer.resume(known.record)
             self._name_check.resume(known.record.name)
         elif random is not None:
             writer.resume_without_record(random)
         # After a restore from a backup, others know newer records than the disk has.
-        writer.see(self._members)
+        writer.adapt_to_members(self._members)
         self.advertisements.begin(writer, known.annexes, now)
 
-    def join(self, standing: Standing, counter: int, now: float) -> None:
+    def join(self, certified: CertifiedNode, counter: int, now: float) -> None:
         """Begin as a new member. `counter` is the highest from an earlier membership, or 0."""
-        writer = self._new_writer(standing)
+        writer = self._new_writer(certified)
         if counter:
             # Everything that this node published back then is void.
             writer.raise_counter(counter)
             writer.raise_floor(counter + 1)
         self.advertisements.begin(writer, (), now)
 
-    def _new_writer(self, standing: Standing) -> OwnRecordWriter:
+    def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
         stored, settings = self._saving.stored, self.settings
-        wanted = settings.own_record(standing.role, self._saving.port, stored.card)
-        self._writer = OwnRecordWriter(self._mesh, self._identity, wanted, standing, settings.provisional)
+        wanted = settings.own_record(certified.role, self._saving.port, stored.card)
+        self._writer = OwnRecordWriter(self._mesh, self._identity, wanted, certified, settings.provisional)
         return self._writer
 
     def admitted(self, now: float) -> None:
@@ -132,21 +132,21 @@ class Publishing:
         match message:
             case m.MembersChanged():
                 self._members = message.members
-                self._relay.hear(message)
-                if self._writer is not None and self._writer.see(message.members):
+                self._relay.update(message)
+                if self._writer is not None and self._writer.adapt_to_members(message.members):
                     self._second_daemon.note_conflict(now)
             case m.AdvertisementsChanged() | m.AnnexesChanged():
-                if self.advertisements.hear(message, now) and self._second_daemon.is_past_startup(now):
+                if self.advertisements.update(message, now) and self._second_daemon.is_past_startup(now):
                     self._second_daemon.note_conflict(now)
             case m.LivenessChanged() | m.RoutesChanged() | m.PathsChanged() | m.TunnelsSeen():
-                self._relay.hear(message)
+                self._relay.update(message)
             case m.SelfConfigured():
                 self._configure(message)
             case m.RulesEnforced():
                 self.advertisements.enforce(body_of_rules(message.version, message.problem))
             case m.PortsOpened():
                 self._port_mapping_done = True
-                self.settings = replace(self.settings, opened=message.places, provisional=False)
+                self.settings = replace(self.settings, opened=message.endpoints, provisional=False)
                 self._apply_settings()
 
     def _configure(self, message: m.SelfConfigured) -> None:
@@ -156,7 +156,7 @@ class Publishing:
             gossip=message.gossip,
             keepalive=message.keepalive,
             provisional=message.provisional and not self._port_mapping_done,
-            role=Wish(message.role),
+            role=RoleSetting(message.role),
         )
         self._apply_settings()
 
@@ -177,10 +177,10 @@ class Publishing:
     def _apply_settings(self) -> None:
         """Put the current name, role and endpoints into the next record."""
         if self._writer is not None:
-            wanted = self.settings.own_record(self._writer.standing.role, self._saving.port)
+            wanted = self.settings.own_record(self._writer.certified.role, self._saving.port)
             self._writer.set_identity(wanted, self.settings.provisional)
 
-    def write_card(self, card: Card, now: float) -> Document:
+    def write_card(self, card: NodeProfile, now: float) -> Document:
         """Write a record with this card, to be published at once. Raises `LocalError` if the card does not fit."""
         self.writer.set_card(card)
         document = self.writer.revise()

@@ -38,7 +38,7 @@ AFTER_MOVE = 2.0
 """seconds until the first round after this host has moved. The others have to learn the new addresses first."""
 STAND_IN_AFTER = 60.0
 """seconds without a living peer after which a node that cannot be dialled acts as a peer all the same, because somebody
-has to let others in. Neighbours find each other without that (`paths/dialling.py`)."""
+has to let others in. Neighbours find each other without that (`paths/direct_paths.py`)."""
 ASKERS_PER_NEWCOMER = 8
 """How many nodes ask a newcomer at once, on average, if they could not ask anybody outside their network before."""
 ASKABLE_SINCE = 2

@@ -10,10 +10,10 @@ from dataclasses import replace
 from random import Random
 
 from smeg.documents.addresses import MAX_COLLISION
-from smeg.documents.card import Card
 from smeg.documents.certificates import MAX_SERIAL, Role
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.records import MAX_COUNTER, MAX_RECORD, OwnRecord, Record, Standing, read_record, seal_record
+from smeg.documents.profile import NodeProfile
+from smeg.documents.records import MAX_COUNTER, MAX_RECORD, CertifiedNode, OwnRecord, Record, read_record, seal_record
 from smeg.documents.removes import seal_leave
 from smeg.documents.signing import Document
 from smeg.errors import LocalError
@@ -37,8 +37,8 @@ def contents_of(record: Record) -> OwnRecord:
         record.card,
         record.protocol,
         record.client,
-        namesakes=record.namesakes,
-        attendance=record.attendance,
+        earlier_holders=record.earlier_holders,
+        presence_report=record.presence_report,
         relays=record.relays,
     )
 
@@ -51,10 +51,10 @@ def resigned_far_ahead(record: Record, identity: Secret, random: Random) -> Docu
 
 
 class OwnRecordWriter:
-    """`wanted` are the contents that the record should have, `standing` is what this node's certificates prove."""
+    """`wanted` are the contents that the record should have, `certified` is what this node's certificates prove."""
 
     def __init__(
-        self, mesh: str, identity: Secret, wanted: OwnRecord, standing: Standing, provisional: bool = False
+        self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode, provisional: bool = False
     ) -> None:
         """`provisional`: the endpoints in `wanted` are a guess, so those in the record of an earlier start take
         precedence."""
@@ -63,7 +63,7 @@ class OwnRecordWriter:
         self._identity = identity
         self._wanted = wanted
         self._written: tuple[OwnRecord, bytes] | None = None
-        self.standing = standing
+        self.certified = certified
         self.record: Record | None = None
         """The newest record, on disk or about to be saved."""
         self.counter = 0
@@ -77,16 +77,16 @@ class OwnRecordWriter:
     @property
     def role(self) -> Role:
         """The role of this node according to its record."""
-        return Role.CLIENT if self._wanted.client else self.standing.role
+        return Role.CLIENT if self._wanted.client else self.certified.role
 
     def resume(self, record: Record) -> None:
         """Continue with a record that is on disk."""
         self.counter = max(self.counter, record.counter)
         contents = contents_of(record)
         via = record.via if self.role is Role.CLIENT else ()
-        namesakes = record.namesakes if record.name == self._wanted.name else ()
+        earlier_holders = record.earlier_holders if record.name == self._wanted.name else ()
         self._wanted = replace(
-            self._wanted, collision=record.collision, via=via, floor=record.floor, namesakes=namesakes
+            self._wanted, collision=record.collision, via=via, floor=record.floor, earlier_holders=earlier_holders
         )
         if self._provisional and record.gossip and self._wanted.gossip:
             port = self._wanted.wireguard[0].port if self._wanted.wireguard else 0
@@ -118,7 +118,7 @@ class OwnRecordWriter:
 
     def has_news(self) -> bool:
         """Whether the contents have changed since the newest record."""
-        return self._written != (self._wanted, self.standing.credential)
+        return self._written != (self._wanted, self.certified.credential)
 
     def has_changed_relay(self) -> bool:
         """Whether the newest record names a relay that this node no longer uses."""
@@ -128,18 +128,18 @@ class OwnRecordWriter:
         """The next record, if the contents have changed."""
         if not self.has_news():
             return None
-        credential = self.standing.credential
+        credential = self.certified.credential
         self._written = (self._wanted, credential)
         document = seal_record(
-            self._mesh, self._wanted, self.next_counter(), credential, self._identity, self.standing.node
+            self._mesh, self._wanted, self.next_counter(), credential, self._identity, self.certified.node
         )
         self.record = read_record(document)
         return document
 
-    def see(self, members: Members) -> bool:
+    def adapt_to_members(self, members: Members) -> bool:
         """Adapt to the records that others know: a newer record of this node, or a member with a lower key at the same
         address. Returns whether there is a newer record that was not known here."""
-        own = members.get(self.standing.node)
+        own = members.get(self.certified.node)
         if own is None:
             return False
         newer = self._is_newer(own.record)
@@ -149,7 +149,7 @@ class OwnRecordWriter:
             self._written = None
             self._last_foreign_hash = own.record.hash
         self.raise_floor(own.record.floor)
-        if members.at(own.address) != self.standing.node:
+        if members.at(own.address) != self.certified.node:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
         return is_unexpected
 
@@ -172,37 +172,37 @@ class OwnRecordWriter:
         if not provisional or not before.gossip or not wanted.gossip:
             self._wanted = replace(self._wanted, gossip=wanted.gossip, wireguard=wanted.wireguard)
         if self.role is not Role.CLIENT:
-            self.go_via(())
+            self.set_via(())
 
-    def go_via(self, via: tuple[NodeKey, ...]) -> None:
+    def set_via(self, via: tuple[NodeKey, ...]) -> None:
         """Set the peers with which a client wants tunnels. Its relay comes first."""
         self._wanted = replace(self._wanted, via=via)
 
-    def set_namesakes(self, namesakes: tuple[NodeKey, ...]) -> None:
+    def set_namesakes(self, earlier_holders: tuple[NodeKey, ...]) -> None:
         """Set the members that had the name of this node before it did."""
-        self._wanted = replace(self._wanted, namesakes=namesakes)
+        self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
-    def set_attendance(self, attendance: bytes) -> None:
-        """Set the members that this node has seen recently: see `smeg.documents.attendance`."""
-        self._wanted = replace(self._wanted, attendance=attendance)
+    def set_attendance(self, report: bytes) -> None:
+        """Set the members that this node has seen recently: see `smeg.documents.presence_reports`."""
+        self._wanted = replace(self._wanted, presence_report=report)
 
-    def set_card(self, card: Card) -> None:
+    def set_card(self, card: NodeProfile) -> None:
         """Put this card into the next record. Raises `LocalError` if it does not fit."""
         wanted = replace(self._wanted, card=card)
-        standing = self.standing
-        document = seal_record(self._mesh, wanted, MAX_COUNTER, standing.credential, self._identity, standing.node)
+        certified = self.certified
+        document = seal_record(self._mesh, wanted, MAX_COUNTER, certified.credential, self._identity, certified.node)
         if len(document.raw) > MAX_RECORD:
             message = f"this would make the node's record {len(document.raw)} bytes long; the limit is {MAX_RECORD}"
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
         self._wanted = wanted
 
-    def revert_card(self, card: Card) -> None:
+    def revert_card(self, card: NodeProfile) -> None:
         """The newest record could not be saved. The next one has this earlier card again."""
         self._wanted = replace(self._wanted, card=card)
         self._written = None
 
     def leave(self, wall: int) -> Document:
         """The document by which this node leaves the mesh. `wall` is in seconds since 1970."""
-        assert self.standing.serial <= MAX_SERIAL
-        standing = self.standing
-        return seal_leave(self._mesh, standing.node, standing.serial, self.next_counter(), self._identity, wall)
+        assert self.certified.serial <= MAX_SERIAL
+        certified = self.certified
+        return seal_leave(self._mesh, certified.node, certified.serial, self.next_counter(), self._identity, wall)

@@ -21,10 +21,10 @@ from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, Secret, new_secret, x25519_public
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
-from smeg.local.authority import whole
-from smeg.local.neighbours import Neighbours
+from smeg.local.authority import integer_argument
+from smeg.local.directory import MemberDirectory
 from smeg.local.publishing import Publishing
 from smeg.local.renewing import Renewing
 from smeg.local.saving import OnFailed, Purpose, Saving
@@ -45,7 +45,7 @@ class Rekeying:
     def __init__(
         self,
         curve: Secret,
-        directory: Neighbours,
+        directory: MemberDirectory,
         renewing: Renewing,
         publishing: Publishing,
         saving: Saving,
@@ -76,7 +76,7 @@ class Rekeying:
 
     def _ends_early(self) -> bool:
         """Whether the user has ended the former key early, but this node's certificate still names it."""
-        kept, signed = self._saving.stored.former, self._publishing.writer.standing.former
+        kept, signed = self._saving.stored.former, self._publishing.writer.certified.former
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
     def rotate_key(self, request: m.Request, now: float) -> list[Message]:
@@ -86,7 +86,7 @@ class Rekeying:
             raise LocalError("busy", "another change of the key is still being saved", "try again in a moment")
         if request.arguments.get("end_old") is True:
             return self._end_former(request, now)
-        overlap = whole(request.arguments, "overlap", DAY, 0, MAX_OVERLAP)
+        overlap = integer_argument(request.arguments, "overlap", DAY, 0, MAX_OVERLAP)
         if stored.planned is not None:
             signer = self._renewing.signer_name()
             return [m.Reply(request.ticket, {**self._answer(stored, stored.planned, signer), "already": True})]
@@ -108,7 +108,7 @@ class Rekeying:
     def _end_former(self, request: m.Request, now: float) -> list[Message]:
         """End the former key early, as the user asks. Raises `LocalError`."""
         stored, wall = self._saving.stored, self._wall()
-        former, signed = stored.former, self._publishing.writer.standing.former
+        former, signed = stored.former, self._publishing.writer.certified.former
         if former is None or signed is None or signed.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
@@ -144,13 +144,13 @@ class Rekeying:
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
     def switch_key(
-        self, admission: tuple[bytes, ...], standing: Standing, now: float, on_failed: OnFailed
+        self, admission: tuple[bytes, ...], certified: CertifiedNode, now: float, on_failed: OnFailed
     ) -> list[Message]:
         """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
         mesh restarted."""
         stored = self._saving.stored
         assert stored.planned is not None
-        until = standing.former.until if standing.former is not None else self._wall()
+        until = certified.former.until if certified.former is not None else self._wall()
         changed = replace(
             stored,
             admission=admission,

@@ -33,7 +33,7 @@ class OwnRelay:
         relay to this node takes that tunnel, too. None until it is known which tunnels an earlier daemon has left."""
         self._choice: RelayChoice | None = None
 
-    def hear(
+    def update(
         self, message: m.MembersChanged | m.LivenessChanged | m.RoutesChanged | m.PathsChanged | m.TunnelsSeen
     ) -> None:
         match message:
@@ -59,6 +59,6 @@ class OwnRelay:
         self._choice.update(self._members, self._dead, schedule.now, self._down_or_unheard, self._silent, self._unfit)
         schedule.wake_at(self._choice.next_deadline())
         known = self._exits is not None and self._agreed is not None
-        agreed = self._agreed if Relays(self._members, self._dead).all_read() else None
+        agreed = self._agreed if Relays(self._members, self._dead).decrypted_members() else None
         direct = {*(self._exits or ()), *(agreed or ()), *(() if known else named[1:])}
-        own.go_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))
+        own.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))

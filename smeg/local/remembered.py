@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate
 from smeg.documents.keys import NodeKey, base64
-from smeg.documents.records import Record, Standing
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Leave, Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
@@ -19,7 +19,7 @@ from smeg.model.stored import StoredMesh
 
 @dataclass(frozen=True, slots=True)
 class Remembered:
-    standing: Standing
+    certified: CertifiedNode
     record: Record | None
     """The newest record of this node. None if there is none yet, or if the database was lost."""
     annexes: tuple[Annex, ...]
@@ -37,7 +37,7 @@ def about(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
 
 def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembered:
     """Read what is on disk about `node` in its mesh. Raises `RemoteError` if its admission proves nothing."""
-    standing = verify_admission(stored.id, stored.admission, verifier)
+    certified = verify_admission(stored.id, stored.admission, verifier)
     own = [
         statement
         for statement in map(verifier.read, stored.documents)
@@ -46,15 +46,15 @@ def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembere
     records = [statement for statement in own if isinstance(statement, Record)]
     annexes = tuple(statement for statement in own if isinstance(statement, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
-    return Remembered(standing, newest, annexes, _has_left(own, standing))
+    return Remembered(certified, newest, annexes, _has_left(own, certified))
 
 
-def _has_left(own: Iterable[Record | Remove | Annex], standing: Standing) -> bool:
-    ends = (end for end in own if isinstance(end, Remove) and end.serial >= standing.serial)
+def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) -> bool:
+    ends = (end for end in own if isinstance(end, Remove) and end.serial >= certified.serial)
     return isinstance(next(ends, None), Leave)
 
 
-def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> Standing:
+def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:
     """The standing that an admission proves. Its last document is the credential. Raises `RemoteError`."""
     certificates: dict[bytes, Certificate] = {}
     last = b""

@@ -19,7 +19,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.membership.certificate_store import certificates
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import SPEAKS, KeyRequest, read_request
@@ -56,13 +56,13 @@ def renewed_at(certificate: NodeCertificate) -> int:
 def _names_right_keys(certificate: NodeCertificate, member: Member, request: KeyRequest | None) -> bool:
     """Whether a certificate names the keys that a member has or, if `request` is given, the keys that it asks for."""
     if request is None:
-        return certificate.wireguard == member.standing.wireguard
+        return certificate.wireguard == member.certified.wireguard
     former = certificate.renewal.former if certificate.renewal is not None else None
     return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
 
 
 class Renewing:
-    def __init__(self, directory: Neighbours, authority: Authority, admins: Admins) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority, admins: Admins) -> None:
         self._directory = directory
         self._authority = authority
         self._admins = admins
@@ -114,11 +114,11 @@ class Renewing:
         request = read_request(body) if body is not None else None
         if request is None:
             return None
-        former = member.standing.former
+        former = member.certified.former
         ends_former_key = request.overlap == 0 and former is not None and former.until > self._authority.wall()
-        if request.wireguard == member.standing.wireguard and not ends_former_key:
+        if request.wireguard == member.certified.wireguard and not ends_former_key:
             return None
-        return request if request.is_proven(self._authority.mesh, member.standing) else None
+        return request if request.is_proven(self._authority.mesh, member.certified) else None
 
     def date_changed(self, now: float) -> None:
         """Check now, because more certificates may be about to end."""
@@ -158,7 +158,7 @@ class Renewing:
         """The seconds until the next check."""
         if any(map(self._directory.is_up, self._pending)):
             return MIN_INTERVAL
-        left = own.standing.expires - self._authority.wall() if own is not None else 0
+        left = own.certified.expires - self._authority.wall() if own is not None else 0
         return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
 
     def annex_body(self) -> bytes:
@@ -174,7 +174,7 @@ class Renewing:
     def newest_grant(self, member: Member) -> Grant:
         """The rights of a member once it has adopted the certificate that is offered to it, if there is one."""
         pending = self._pending.get(member.key)
-        return member.standing.grant if pending is None else pending.grant
+        return member.certified.grant if pending is None else pending.grant
 
     def offer(self, member: Member, grant: Grant) -> None:
         """Offer a member a certificate with other rights. Raises `LocalError`."""
@@ -192,25 +192,25 @@ class Renewing:
         """A certificate that replaces the current and the pending one of a member. If the member asks for another
         WireGuard key, it names that key."""
         admin, seed = self._authority.admin()
-        standing, wall = member.standing, self._authority.wall()
+        certified, wall = member.certified, self._authority.wall()
         current = self._current_certificate(member)
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
-        invite, countersigner = standing.entrance, standing.countersigner
+        invite, countersigner = certified.joined_with, certified.countersigner
         if invite is None or countersigner is None:
             invite = countersigner = None
-        wireguard, proof, former = standing.wireguard, current.proof, standing.former
+        wireguard, proof, former = certified.wireguard, current.proof, certified.former
         if (request := self._key_request(member)) is not None:
-            wireguard, proof, former = request.wireguard, request.proof, request.former(standing, wall)
+            wireguard, proof, former = request.wireguard, request.proof, request.former(certified, wall)
         elif former is not None and former.until <= wall:
             former = None
         renewal = Renewal(max(wall, last_renewed + 1), invite or b"", countersigner or b"", former)
         document = new_node(
-            admin.document, seed, standing.node, wireguard, standing.curve, standing.serial, grant, proof, renewal
+            admin.document, seed, certified.node, wireguard, certified.curve, certified.serial, grant, proof, renewal
         )
         return self._read(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
-        return self._read(certificates(member.standing, self._authority.mesh)[0])
+        return self._read(certificates(member.certified, self._authority.mesh)[0])
 
     def _read(self, raw: bytes) -> NodeCertificate:
         certificate = self._authority.verifier.read(raw)
@@ -226,7 +226,7 @@ class Renewing:
         # The date decides, not the rights: the member may have adopted another certificate that is not known here yet.
         if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
             return False
-        changes_rights = member.standing.grant != replace(certificate.grant, expires=member.standing.expires)
+        changes_rights = member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
         return changes_rights or self._directory.is_up(member.key)
 
     def _sign_for_new_keys(self, admin: AdminCertificate, everybody: Mapping[NodeKey, Member]) -> None:
@@ -258,16 +258,16 @@ class Renewing:
         due = [
             member
             for member in self._directory.members()
-            if 2 * (member.standing.expires - wall) < until - wall
+            if 2 * (member.certified.expires - wall) < until - wall
             and member.key not in self._pending
             and member.record.protocol > 1
-            and not self._directory.is_time_limited(member.standing)
+            and not self._directory.is_time_limited(member.certified)
             and self._directory.is_up(member.key)
             and is_responsible_for(member.key)
         ]
         room = ANNEX_BYTES - sum(len(each.document.raw) for each in self._pending.values())
-        for member in sorted(due, key=lambda member: member.standing.expires):
-            certificate = self._sign(member, replace(member.standing.grant, expires=until))
+        for member in sorted(due, key=lambda member: member.certified.expires):
+            certificate = self._sign(member, replace(member.certified.grant, expires=until))
             room -= len(certificate.document.raw)
             if room < 0 and self._pending:
                 break

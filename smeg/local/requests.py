@@ -10,21 +10,23 @@ from functools import partial
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.local import card_requests, ipv4_setting, joining, mesh_rules, own_role, parting, root_key
+from smeg.local import ipv4_setting, joining, mesh_rules, own_role, profile_commands, root_key
 from smeg.local.admins import COMMANDS as ADMIN_COMMANDS
 from smeg.local.admins import Admins, Signed
 from smeg.local.authority import Authority
 from smeg.local.contacts import StoredContacts
+from smeg.local.directory import MemberDirectory
 from smeg.local.evicting import Evicting
 from smeg.local.granting import Granting
 from smeg.local.invitations import Invitations
-from smeg.local.neighbours import Neighbours
+from smeg.local.leaving import COMMAND as LIST_LOSSES
+from smeg.local.leaving import Leaving, list_losses
+from smeg.local.membership_alarms import OwnStanding
 from smeg.local.publishing import Publishing
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
 from smeg.local.saving import Saving
-from smeg.local.standing import OwnStanding
-from smeg.local.vouching import StaticClientHost
+from smeg.local.static_client_host import StaticClientHost
 from smeg.model.static_clients import COMMANDS as STATIC_COMMANDS
 
 Handler = Callable[[m.Request, float], list[Message]]
@@ -36,9 +38,9 @@ def command_handlers(
     admins: Admins,
     authority: Authority,
     contacts: StoredContacts,
-    directory: Neighbours,
+    directory: MemberDirectory,
     invitations: Invitations,
-    leaving: parting.Leaving,
+    leaving: Leaving,
     publishing: Publishing,
     rekeying: Rekeying,
     renewing: Renewing,
@@ -60,13 +62,13 @@ def command_handlers(
         "grant": Granting(directory, authority, renewing, saving).grant,
         "rotate-key": rekeying.rotate_key,
         "leave-mesh": leaving.leave,
-        parting.COMMAND: partial(parting.list_losses, directory, admins, authority),
+        LIST_LOSSES: partial(list_losses, directory, admins, authority),
         own_role.TEST: role.test_ports,
         ipv4_setting.COMMAND: partial(_sign_and_publish, saving, set_ipv4),
         **dict.fromkeys(ADMIN_COMMANDS, partial(_sign_and_publish, saving, admins.handle)),
         **dict.fromkeys(mesh_rules.COMMANDS, partial(_sign_and_publish, saving, rules.handle)),
         **dict.fromkeys(root_key.COMMANDS, partial(root_key.change, authority, saving)),
-        **dict.fromkeys(card_requests.COMMANDS, partial(card_requests.change, directory, publishing, saving)),
+        **dict.fromkeys(profile_commands.COMMANDS, partial(profile_commands.change, directory, publishing, saving)),
         **dict.fromkeys(STATIC_COMMANDS, static_clients.change),
     }
 

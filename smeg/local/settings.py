@@ -9,15 +9,15 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from enum import Enum, StrEnum
 
-from smeg.documents.card import BLANK, Card
 from smeg.documents.certificates import Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
 from smeg.documents.keys import Secret
+from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import OwnRecord, Record
 from smeg.model.role_reasons import CHOSEN, METERED
 
 
-class Wish(StrEnum):
+class RoleSetting(StrEnum):
     """The role that the configuration asks for. The certificate may allow less."""
 
     AUTO = "auto"
@@ -28,7 +28,7 @@ class Wish(StrEnum):
     """A client that sends next to nothing, because its line is paid for by the byte."""
 
 
-CLIENTS = Wish.CLIENT, Wish.METERED
+CLIENTS = RoleSetting.CLIENT, RoleSetting.METERED
 
 
 class Origin(Enum):
@@ -45,7 +45,7 @@ class MeshSettings:
 
     name: str
     """The node's name, as others see it."""
-    role: Wish
+    role: RoleSetting
     gossip: tuple[Endpoint, ...]
     """The endpoints at which others dial this host: literal addresses or DNS names."""
     keepalive: int = 0
@@ -65,9 +65,9 @@ class MeshSettings:
         """The rights that a joiner asks for, out of those that an invitation offers."""
         return replace(offered, role=Role.CLIENT) if self.role in CLIENTS else offered
 
-    def own_record(self, role: Role, port: int, card: Card = BLANK) -> OwnRecord:
+    def own_record(self, role: Role, port: int, card: NodeProfile = BLANK) -> OwnRecord:
         """The contents of this node's record if its certificate allows `role` and WireGuard listens on `port`."""
-        why = self._why_client() if role is not Role.CLIENT or self.role == Wish.METERED else ""
+        why = self._why_client() if role is not Role.CLIENT or self.role == RoleSetting.METERED else ""
         # A node that was found to be a client goes on listening, because others may be able to dial it again some day.
         listens = role is not Role.CLIENT and self.role not in CLIENTS
         outer = self.opened or self._forwarded_endpoints(port)
@@ -95,13 +95,13 @@ class MeshSettings:
 
     def _why_client(self) -> str:
         match self.role:
-            case Wish.CLIENT:
+            case RoleSetting.CLIENT:
                 return CHOSEN
-            case Wish.METERED:
+            case RoleSetting.METERED:
                 return METERED
-            case Wish.AUTO:
+            case RoleSetting.AUTO:
                 return self.found
-            case Wish.PEER:
+            case RoleSetting.PEER:
                 return ""
 
 

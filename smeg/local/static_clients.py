@@ -30,7 +30,7 @@ class OwnDevices:
         self._dirty = False
         """Whether anything has changed since the last call of `left`."""
 
-    def hear(self, message: Message) -> None:
+    def update(self, message: Message) -> None:
         self._dirty = True
         match message:
             case m.MembersChanged():

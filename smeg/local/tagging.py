@@ -6,12 +6,12 @@ from collections.abc import Iterable
 
 from smeg.documents.records import Member
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.model.tags import checked, of_invitation, of_member, tags_of, value
 
 
 class Tagging:
-    def __init__(self, neighbours: Neighbours, authority: Authority) -> None:
+    def __init__(self, neighbours: MemberDirectory, authority: Authority) -> None:
         self._neighbours = neighbours
         self._authority = authority
 
@@ -30,4 +30,4 @@ class Tagging:
         if after == before:
             return (), sorted(after)
         name = of_member(member.key)
-        return self._authority.set(name, value(after, member.standing.entrance), settings.get(name)), sorted(after)
+        return self._authority.set(name, value(after, member.certified.joined_with), settings.get(name)), sorted(after)

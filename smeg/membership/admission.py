@@ -18,7 +18,7 @@ from smeg.documents.certificates import (
     new_countersignature,
 )
 from smeg.documents.keys import Secret, possession
-from smeg.documents.records import Record, Standing
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
@@ -65,25 +65,25 @@ class Admission:
         self.credential: bytes | None = None
         """The hash of this node's own credential, once it is a member."""
 
-    def admit(self, request: list[bytes], curve: bytes) -> Standing:
+    def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
         """Answer the items of an `ASK` message: certificates, and the proof of the WireGuard key. Raises
         `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")
         return self.countersign(request[:-1], request[-1], curve)
 
-    def welcome(self, standing: Standing) -> Iterator[bytes]:
+    def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
         """The payloads for a node that was admitted. They include its documents from an earlier membership, because its
         counter has to continue above theirs. They also include the rules, so that it lets nobody in without them."""
         parts = (each for each in self._replica.evicts.values() if isinstance(each, SettingPart))
         rules = dict.fromkeys(
             raw for each in parts if each.setting == SETTING for raw in self._chain.with_issuers(each)
         )
-        earlier = (*self._replica.statements(standing.node), *self._replica.said(standing.node)[-1:])
-        certificates = self._chain.ancestry([standing.credential])
+        earlier = (*self._replica.statements(certified.node), *self._replica.sorted_annexes(certified.node)[-1:])
+        certificates = self._chain.ancestry([certified.credential])
         return chunks(Word.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
-    def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> Standing:
+    def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises
         `RemoteError`."""
         own = self._own_standing()
@@ -112,18 +112,18 @@ class Admission:
         assert isinstance(countersignature, Countersignature)
         return self._chain.establish(signed.hash, {**attached, signed.hash: countersignature})
 
-    def _own_standing(self) -> Standing:
-        standing = self._chain.standing(self.credential) if self.credential else None
-        if standing is None or self._roster.get(standing.node) is None:
+    def _own_standing(self) -> CertifiedNode:
+        certified = self._chain.certified(self.credential) if self.credential else None
+        if certified is None or self._roster.get(certified.node) is None:
             raise RemoteError("not-a-member", "the node that was asked is not a member itself", "ask another member")
-        if standing.role is not Role.PEER:
+        if certified.role is not Role.PEER:
             raise RemoteError(
                 "no-authority", "the node that was asked is a client, which cannot admit others", "ask a peer"
             )
-        if standing.expires <= self._wall():
+        if certified.expires <= self._wall():
             message = "no admin has renewed the certificate of the node that was asked, so it cannot admit others"
             raise RemoteError("no-authority", message, "start smeg-node on an admin's machine")
-        return standing
+        return certified
 
     def _check_keys(self, certificate: NodeCertificate, proof: bytes, curve: bytes) -> None:
         if certificate.curve != curve:
@@ -134,7 +134,7 @@ class Admission:
             raise RemoteError("no-possession", "the certificate does not prove that its holder has both of its keys")
         for member in self._roster.members.values():
             if member.key != certificate.key and (
-                member.standing.wireguard == certificate.wireguard or member.standing.curve == certificate.curve
+                member.certified.wireguard == certificate.wireguard or member.certified.curve == certificate.curve
             ):
                 raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 

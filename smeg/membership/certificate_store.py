@@ -23,7 +23,7 @@ from smeg.documents.certificates import (
 )
 from smeg.documents.keys import NodeKey
 from smeg.documents.packing import pack, unpack
-from smeg.documents.records import Record, Standing
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Eviction, Remove
 from smeg.documents.verifier import Verifier
 
@@ -38,7 +38,7 @@ class CertificateStore:
         self.mesh = mesh
         self._verifier = verifier
         self._issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
-        self._standings: Map[bytes, Standing] = Map()
+        self._standings: Map[bytes, CertifiedNode] = Map()
         """By the hash of the credential."""
         self._credentials: Map[bytes, bytes] = Map()
         """Hash of a countersigned node certificate → hash of its countersignature, the lowest if there are several."""
@@ -75,11 +75,11 @@ class CertificateStore:
         return self._issuers
 
     @property
-    def credentials(self) -> Map[bytes, Standing]:
+    def credentials(self) -> Map[bytes, CertifiedNode]:
         """The standing that each credential proves, by the hash of the credential."""
         return self._standings
 
-    def credential_of(self, certificate: bytes) -> Standing | None:
+    def credential_of(self, certificate: bytes) -> CertifiedNode | None:
         """The standing that a countersignature of this node certificate proves, if there is one. Of several
         countersignatures, the one with the lowest hash is used."""
         found = self._credentials.get(certificate)
@@ -88,19 +88,19 @@ class CertificateStore:
     def users(self, invite: bytes) -> frozenset[NodeKey]:
         """All nodes that a peer has ever let in with this invite, as far as this store knows. Looks at all
         credentials."""
-        return frozenset(standing.node for standing in self.standings_by_invite(invite))
+        return frozenset(certified.node for certified in self.standings_by_invite(invite))
 
-    def standings_by_invite(self, invite: bytes) -> Iterator[Standing]:
+    def standings_by_invite(self, invite: bytes) -> Iterator[CertifiedNode]:
         """The standings of the nodes that came in with this invite."""
-        return (standing for standing in self._standings.values() if standing.entrance == invite)
+        return (certified for certified in self._standings.values() if certified.joined_with == invite)
 
     def descendants(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
         """All nodes that one of `nodes` has ever let in, all nodes that these have let in, and so on. Looks at all
         credentials."""
         admitted: defaultdict[NodeKey, list[NodeKey]] = defaultdict(list)
-        for standing in self._standings.values():
-            if standing.parent is not None:
-                admitted[standing.parent.node].append(standing.node)
+        for certified in self._standings.values():
+            if certified.parent is not None:
+                admitted[certified.parent.node].append(certified.node)
         found: set[NodeKey] = set()
         unvisited = list(nodes)
         while unvisited:
@@ -109,53 +109,53 @@ class CertificateStore:
             unvisited += below
         return found
 
-    def forget(self, credential: bytes, in_use: Callable[[Standing], bool]) -> list[bytes]:
+    def forget(self, credential: bytes, in_use: Callable[[CertifiedNode], bool]) -> list[bytes]:
         """Drop a credential that its node has replaced, and the credentials above it that nobody uses any more. Returns
         the hashes of the dropped documents.
 
         A credential stays if another one rests on it. Looks at all credentials.
         """
         gone: list[bytes] = []
-        standing = self._standings.get(credential)
-        while standing is not None and not in_use(standing):
+        certified = self._standings.get(credential)
+        while certified is not None and not in_use(certified):
             above = (other.parent for other in self._standings.values())
             if any(other is not None and other.credential == credential for other in above):
                 break
-            gone += self._delete(standing)
-            standing = standing.parent
-            credential = standing.credential if standing is not None else b""
+            gone += self._delete(certified)
+            certified = certified.parent
+            credential = certified.credential if certified is not None else b""
         return gone
 
-    def drop(self, credential: bytes) -> list[Standing]:
+    def drop(self, credential: bytes) -> list[CertifiedNode]:
         """Drop a credential and all that rest on it. Returns the dropped ones. Looks at all credentials."""
         found = [
-            standing
-            for standing in self._standings.values()
-            if any(at.credential == credential for at in standing.with_ancestors())
+            certified
+            for certified in self._standings.values()
+            if any(at.credential == credential for at in certified.with_ancestors())
         ]
-        for standing in found:
-            for key in self._delete(standing):
+        for certified in found:
+            for key in self._delete(certified):
                 self._undrained.pop(key, None)
         return found
 
-    def _delete(self, standing: Standing) -> list[bytes]:
+    def _delete(self, certified: CertifiedNode) -> list[bytes]:
         """Drop one credential. Returns the hashes of the documents that are not needed any more."""
-        self._standings = self._standings.delete(standing.credential)
-        same_certificate = [key for key, other in self._standings.items() if other.certificate == standing.certificate]
-        if standing.parent is None:
-            return [standing.credential]
+        self._standings = self._standings.delete(certified.credential)
+        same_certificate = [key for key, other in self._standings.items() if other.certificate == certified.certificate]
+        if certified.parent is None:
+            return [certified.credential]
         if same_certificate:
-            self._credentials = self._credentials.set(standing.certificate, min(same_certificate))
-            return [standing.credential]
-        self._credentials = self._credentials.delete(standing.certificate)
-        return [standing.credential, standing.certificate]
+            self._credentials = self._credentials.set(certified.certificate, min(same_certificate))
+            return [certified.credential]
+        self._credentials = self._credentials.delete(certified.certificate)
+        return [certified.credential, certified.certificate]
 
     def forget_unused(self, wall: int, ended: Collection[bytes]) -> list[bytes]:
         """Drop expired invites that no node has used. Returns their hashes.
 
         `ended` are the hashes of the invites that an admin has ended. The others are kept for `UNENDED` seconds longer.
         """
-        used = {standing.entrance for standing in self._standings.values()}
+        used = {certified.joined_with for certified in self._standings.values()}
         gone = [
             key
             for key, issuer in self._issuers.items()
@@ -176,15 +176,15 @@ class CertificateStore:
         undrained, self._undrained = self._undrained, {}
         return list(undrained.values())
 
-    def standing(self, credential: bytes) -> Standing | None:
+    def certified(self, credential: bytes) -> CertifiedNode | None:
         """The standing that a credential proves, if the credential is stored."""
         return self._standings.get(credential)
 
     def lineage(self, credential: bytes) -> list[bytes]:
         """The raw documents that are needed to verify this credential if the countersigner's chain is known already."""
-        standing = self._standings[credential]
-        issuers = self.lineage_of_certificate(standing.invite or standing.admin)
-        return [*issuers, *self._unpack(standing)]
+        certified = self._standings[credential]
+        issuers = self.lineage_of_certificate(certified.invite or certified.admin)
+        return [*issuers, *self._unpack(certified)]
 
     def lineage_of_certificate(self, issuer: bytes) -> list[bytes]:
         """The raw certificates of the issuers down to this one. The one that the root key signed comes first."""
@@ -215,8 +215,8 @@ class CertificateStore:
         certificates: set[bytes] = set()
         stack = list(credentials)[::-1]
         while stack:
-            standing = self._standings.get(stack[-1])
-            absent = [above for above in self._above(stack[-1], standing) if above not in found]
+            certified = self._standings.get(stack[-1])
+            absent = [above for above in self._above(stack[-1], certified) if above not in found]
             if absent:
                 stack.extend(absent)
                 continue
@@ -224,18 +224,18 @@ class CertificateStore:
             if at in found:
                 continue
             found.add(at)
-            if standing is None:
+            if certified is None:
                 yield at, [self._issuers[at].document.raw]
             else:
-                yield at, list(self._unpack(standing))[standing.certificate in certificates :]
-                certificates.add(standing.certificate)
+                yield at, list(self._unpack(certified))[certified.certificate in certificates :]
+                certificates.add(certified.certificate)
 
-    def _above(self, certificate: bytes, standing: Standing | None) -> tuple[bytes, ...]:
+    def _above(self, certificate: bytes, certified: CertifiedNode | None) -> tuple[bytes, ...]:
         """The hashes of the issuer and of the credential on which this certificate rests directly."""
-        if standing is None:
+        if certified is None:
             return parents(self._issuers[certificate])
-        issuer = standing.invite or standing.admin
-        return (issuer,) if standing.parent is None else (issuer, standing.parent.credential)
+        issuer = certified.invite or certified.admin
+        return (issuer,) if certified.parent is None else (issuer, certified.parent.credential)
 
     def _raw(self, certificate: bytes) -> bytes:
         issuer = self._issuers.get(certificate)
@@ -246,35 +246,35 @@ class CertificateStore:
             return self._unpack(self._standings[credential])[0]
         return self._unpack(self._standings[certificate])[-1]
 
-    def _unpack(self, standing: Standing) -> tuple[bytes, ...]:
-        return certificates(standing, self.mesh)
+    def _unpack(self, certified: CertifiedNode) -> tuple[bytes, ...]:
+        return certificates(certified, self.mesh)
 
     def _store_issuer(self, certificate: AdminCertificate | InviteCertificate) -> None:
         self._issuers = self._issuers.set(certificate.document.hash, certificate)
         self._undrained[certificate.document.hash] = certificate.document.raw
 
-    def _store(self, standing: Standing, *certificates: Certificate) -> None:
+    def _store(self, certified: CertifiedNode, *certificates: Certificate) -> None:
         """Store a standing. `certificates` are the node certificate and, if there is one, its countersignature."""
-        packed = pack([certificate.document.raw for certificate in certificates], self.mesh, _values(standing))
-        standing = replace(standing, packed=packed)
-        self._standings = self._standings.set(standing.credential, standing)
+        packed = pack([certificate.document.raw for certificate in certificates], self.mesh, _values(certified))
+        certified = replace(certified, packed=packed)
+        self._standings = self._standings.set(certified.credential, certified)
         for certificate in certificates:
             if certificate.document.hash not in self._credentials:
                 self._undrained[certificate.document.hash] = certificate.document.raw
-        if standing.parent is not None:
-            lowest = min(standing.credential, self._credentials.get(standing.certificate, standing.credential))
-            self._credentials = self._credentials.set(standing.certificate, lowest)
+        if certified.parent is not None:
+            lowest = min(certified.credential, self._credentials.get(certified.certificate, certified.credential))
+            self._credentials = self._credentials.set(certified.certificate, lowest)
 
 
-def certificates(standing: Standing, mesh: str) -> tuple[bytes, ...]:
+def certificates(certified: CertifiedNode, mesh: str) -> tuple[bytes, ...]:
     """The raw node certificate and, if there is one, the raw countersignature."""
-    return unpack(standing.packed, mesh, _values(standing))
+    return unpack(certified.packed, mesh, _values(certified))
 
 
-def _values(standing: Standing) -> tuple[bytes, ...]:
+def _values(certified: CertifiedNode) -> tuple[bytes, ...]:
     """The values that both a standing and its certificates contain, in the order of the certificates' fields."""
-    own = (standing.invite or standing.admin, standing.node, standing.wireguard, standing.curve)
-    return own if standing.parent is None else (*own, standing.certificate, standing.parent.credential)
+    own = (certified.invite or certified.admin, certified.node, certified.wireguard, certified.curve)
+    return own if certified.parent is None else (*own, certified.certificate, certified.parent.credential)
 
 
 def parents(certificate: Certificate) -> tuple[bytes, ...]:

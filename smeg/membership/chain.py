@@ -23,7 +23,7 @@ from smeg.documents.certificates import (
     Role,
 )
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.certificate_store import CertificateStore, parents
@@ -52,7 +52,7 @@ class Chain(CertificateStore):
         self._awaiting_countersignature: dict[bytes, NodeCertificate] = {}
         """Node certificates that were verified while following a chain. Each one is stored only with its
         countersignature."""
-        self.displaced: list[Standing] = []
+        self.displaced: list[CertifiedNode] = []
         """Standings that were dropped to make room for others, because their invite was used too often."""
         self.is_confirmed: Callable[[NodeKey], bool] = lambda _: False
         """Whether an admin has confirmed a node. A confirmed node stays, whatever others do with its token."""
@@ -62,7 +62,7 @@ class Chain(CertificateStore):
         made._credentials_per_invite = self._credentials_per_invite
         return made
 
-    def establish(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> Standing:
+    def establish(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> CertifiedNode:
         """Verify a credential with the `attached` certificates, and store it with everything that it rests on.
 
         Raises `MissingDocuments`, or `RemoteError` if something in the chain is wrong.
@@ -76,10 +76,10 @@ class Chain(CertificateStore):
             # Anybody who has a token can make any number of node certificates. So none is kept without a
             # countersignature.
             self._awaiting_countersignature.clear()
-        standing = self._standings.get(credential)
-        if standing is None:
+        certified = self._standings.get(credential)
+        if certified is None:
             raise RemoteError("no-credential", "the node certificate has no countersignature by a peer")
-        return standing
+        return certified
 
     def _follow(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> None:
         """Verify and store a certificate after its ancestors. Once one of these is missing, nothing more is verified:
@@ -188,14 +188,14 @@ class Chain(CertificateStore):
             raise RemoteError("token-expired", "the countersignature was made after the invitation had expired")
         self._check_signature(countersignature, by.node)
         key, invitation = countersignature.document.hash, invite.document.hash
-        standing = _standing(certificate, key, invite.issuer, invitation, by)
+        certified = _standing(certificate, key, invite.issuer, invitation, by)
         count = self._credentials_per_invite.get(invitation, 0)
-        if count >= 2 * invite.uses + USES_SLACK and not self.is_confirmed(standing.node):
-            count = self._make_room(standing, invite)
-        self._store(standing, certificate, countersignature)
+        if count >= 2 * invite.uses + USES_SLACK and not self.is_confirmed(certified.node):
+            count = self._make_room(certified, invite)
+        self._store(certified, certificate, countersignature)
         self._credentials_per_invite = self._credentials_per_invite.set(invitation, count + 1)
 
-    def _make_room(self, new: Standing, invite: InviteCertificate) -> int:
+    def _make_room(self, new: CertifiedNode, invite: InviteCertificate) -> int:
         """Drop the last credential of an invite if there are too many. Returns how many are left.
 
         Raises `RemoteError` if the new credential would be the last.
@@ -216,17 +216,17 @@ class Chain(CertificateStore):
             raise RemoteError("bad-signature", f"the signature of the {certificate.document.kind.value} does not match")
 
 
-def _drop_order(standing: Standing) -> tuple[int, bytes]:
+def _drop_order(certified: CertifiedNode) -> tuple[int, bytes]:
     """Sort key for the credentials of an invite. If there are too many, the last one in this order is dropped."""
-    return standing.serial, standing.credential
+    return certified.serial, certified.credential
 
 
 def _standing(
-    certificate: NodeCertificate, credential: bytes, admin: bytes, invite: bytes | None, by: Standing | None
-) -> Standing:
+    certificate: NodeCertificate, credential: bytes, admin: bytes, invite: bytes | None, by: CertifiedNode | None
+) -> CertifiedNode:
     renewal = certificate.renewal if invite is None else None
     first_admission = renewal if renewal is not None and renewal.host else None
-    return Standing(
+    return CertifiedNode(
         certificate.key,
         certificate.wireguard,
         certificate.curve,

@@ -19,15 +19,15 @@ from smeg import messages as m
 from smeg.allowance import Allowances
 from smeg.core import Message
 from smeg.documents.annexes import Annex
-from smeg.documents.attendance import DAY
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.keys import NodeKey, Secret, base64
-from smeg.documents.records import Standing
+from smeg.documents.presence_reports import DAY
+from smeg.documents.records import CertifiedNode
 from smeg.documents.removes import Eviction
 from smeg.errors import RemoteError
 from smeg.membership import clocks, history
 from smeg.membership.admission import Admission, refusal_payloads
-from smeg.membership.intake import DOUBLE_COUNTER, Taken
+from smeg.membership.intake import DOUBLE_COUNTER, IntakeResult
 from smeg.membership.introductions import (
     MAX_INTRODUCTION_ITEMS,
     current_records,
@@ -113,7 +113,7 @@ class Membership:
         self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
         self._announced_issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
         self._announced_evicts: Map[NodeKey, Eviction] = Map()
-        self._announced_credentials: Map[bytes, Standing] = Map()
+        self._announced_credentials: Map[bytes, CertifiedNode] = Map()
         self._annexes_version = 0
         self._deadline: float | None = None
         self._repair_at: float | None = None
@@ -173,7 +173,7 @@ class Membership:
 
     def _history(self, documents: bool) -> dict[str, Any]:
         """The history of the mesh and, if `documents` is set, the documents that prove it."""
-        answer = history.told(self.ledger)
+        answer = history.history_as_json(self.ledger)
         return {**answer, "documents": list(map(base64, history.documents(self.ledger)))} if documents else answer
 
     def settle(self, now: float) -> list[Message]:
@@ -268,12 +268,12 @@ class Membership:
         if word is not Word.ASK:
             raise RemoteError("malformed", f"guests may not send {word.name}")
         try:
-            standing = self._admission.admit(items, message.curve)
+            certified = self._admission.admit(items, message.curve)
         except RemoteError as error:
             self.ledger.intake.refused[error.problem.code] += 1
             return self._send_to_curve(message.curve, m.Channel.WELCOME, refusal_payloads(error))
-        self._learned += self._chain.lineage(standing.credential)
-        return self._send_to_curve(message.curve, m.Channel.WELCOME, self._admission.welcome(standing))
+        self._learned += self._chain.lineage(certified.credential)
+        return self._send_to_curve(message.curve, m.Channel.WELCOME, self._admission.welcome(certified))
 
     def _answer_introduction(
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
@@ -293,13 +293,13 @@ class Membership:
     def _notify_evicted(self, remove: Eviction) -> list[Message]:
         """Send an evict to the evicted node, over a connection that still exists. Nobody else will."""
         record = self._replica.records.get(remove.node)
-        standing = self._chain.standing(record.credential) if record is not None else None
-        if standing is None or remove.node == self._own:
+        certified = self._chain.certified(record.credential) if record is not None else None
+        if certified is None or remove.node == self._own:
             return []
         payload = pack(Word.DOCUMENTS, self._chain.with_issuers(remove))
-        return self._send_to_curve(standing.curve, m.Channel.MEMBERSHIP, [payload])
+        return self._send_to_curve(certified.curve, m.Channel.MEMBERSHIP, [payload])
 
-    def _follow_up(self, taken: Taken, sender: NodeKey | None, now: float) -> list[Message]:
+    def _follow_up(self, taken: IntakeResult, sender: NodeKey | None, now: float) -> list[Message]:
         """Act on documents that were taken in: raise alarms, request missing certificates, note what the store has to
         save and delete, and notify evicted nodes."""
         out: list[Message] = [m.Alarm(self._mesh, problem) for problem in taken.alarms]
@@ -321,7 +321,7 @@ class Membership:
         self._learned, self._obsolete = [], []
         return learned
 
-    def _spread(self, taken: Taken, sender: NodeKey | None, now: float) -> list[Message]:
+    def _spread(self, taken: IntakeResult, sender: NodeKey | None, now: float) -> list[Message]:
         """Do the same as `_follow_up`, and pass the news on to the neighbours."""
         self._rumours.add(taken, sender, now)
         if taken.changed or taken.annexes:

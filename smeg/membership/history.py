@@ -2,7 +2,7 @@
 
 It follows from the signed documents that every member keeps. For each node only the latest admission, change, eviction
 and leave are known, so the history cannot grow beyond the replica. Admins sign lists of the entries that they know
-(`smeg.local.listing`). So nobody can leave out an entry unnoticed, and the documents alone prove the history.
+(`smeg.local.history_lists`). So nobody can leave out an entry unnoticed, and the documents alone prove the history.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from hashlib import blake2b
 from typing import Any
 
 from smeg.documents.addresses import node_id
+from smeg.documents.admin_documents import LISTS, is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate, NodeCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminChange, Confirmation, Eviction, InviteEnd, SettingPart, history_list_key
-from smeg.documents.rulings import LISTS, is_expiry
 from smeg.documents.signing import document_hash
 from smeg.membership.certificate_store import certificates
 from smeg.membership.ledger import Ledger
@@ -55,20 +55,20 @@ def entries(ledger: Ledger) -> list[Entry]:
 def _node_entries(ledger: Ledger) -> Iterator[Entry]:
     """The entries for nodes that were admitted, were changed, or left."""
     for node, record in ledger.replica.records.items():
-        standing = ledger.chain.standing(record.credential)
-        if standing is None:
+        certified = ledger.chain.certified(record.credential)
+        if certified is None:
             continue
-        read = [ledger.verifier.read(raw) for raw in certificates(standing, ledger.mesh)]
-        certificate, admin = read[0], ledger.chain.issuer(standing.admin)
+        read = [ledger.verifier.read(raw) for raw in certificates(certified, ledger.mesh)]
+        certificate, admin = read[0], ledger.chain.issuer(certified.admin)
         assert isinstance(certificate, NodeCertificate)
         assert isinstance(admin, AdminCertificate)
-        countersigner, renewal = standing.countersigner or admin.key, certificate.renewal
+        countersigner, renewal = certified.countersigner or admin.key, certificate.renewal
         last = read[-1]
-        at = last.at if isinstance(last, Countersignature) else standing.serial
+        at = last.at if isinstance(last, Countersignature) else certified.serial
         yield Entry(at, "admitted", node, countersigner)
         if renewal is not None:
             rekeyed = ", new WireGuard key" if renewal.former is not None else ""
-            yield Entry(renewal.at, CHANGED, node, admin.key, _describe_grant(standing.grant) + rekeyed)
+            yield Entry(renewal.at, CHANGED, node, admin.key, _describe_grant(certified.grant) + rekeyed)
     for node, leave in ledger.replica.leaves.items():
         yield Entry(leave.at, "left", node, node)
 
@@ -141,8 +141,8 @@ def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
         return ""
     found = []
     for record in ledger.replica.records.values():
-        standing = ledger.chain.standing(record.credential)
-        if standing is not None and standing.countersigner is None and standing.serial == admin.serial:
+        certified = ledger.chain.certified(record.credential)
+        if certified is not None and certified.countersigner is None and certified.serial == admin.serial:
             found.append(record.name)
     return found[0] if len(found) == 1 else ""
 
@@ -157,7 +157,7 @@ def documents(ledger: Ledger) -> list[bytes]:
     return [*ledger.chain.ancestry(roots), *signed]
 
 
-def told(ledger: Ledger) -> dict[str, Any]:
+def history_as_json(ledger: Ledger) -> dict[str, Any]:
     """The history as JSON values."""
     found = entries(ledger)
     missing, at = lacking(ledger, found)

@@ -14,6 +14,7 @@ from typing import TypeVar
 from immutables import Map
 
 from smeg.allowance import Allowances
+from smeg.documents.admin_documents import is_valid_admin_change
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
     AdminCertificate,
@@ -23,9 +24,8 @@ from smeg.documents.certificates import (
     NodeCertificate,
 )
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Record, Standing, deduplicate
+from smeg.documents.records import CertifiedNode, Record, deduplicate
 from smeg.documents.removes import AdminChange, Eviction, Leave, Remove
-from smeg.documents.rulings import is_valid_admin_change
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
@@ -57,7 +57,7 @@ S = TypeVar("S", bound=Record | Remove | Annex)
 
 
 @dataclass(slots=True)
-class Taken:
+class IntakeResult:
     """The results of taking in the documents of one message."""
 
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
@@ -121,7 +121,7 @@ class Intake:
         made._alarmed = self._alarmed
         return made
 
-    def take(self, documents: Iterable[bytes], now: float | None = None) -> Taken:
+    def take(self, documents: Iterable[bytes], now: float | None = None) -> IntakeResult:
         """Take in all documents that pass the checks. With `now`, in monotonic seconds, the rate of each author is
         limited.
 
@@ -132,7 +132,7 @@ class Intake:
         if now is None or now >= self._recent_until:
             self._recent_annexes.clear()
             self._recent_until = (now or 0.0) + RECENT
-        taken = Taken()
+        taken = IntakeResult()
         attached: dict[bytes, Certificate] = {}
         records: list[Record] = []
         removes: list[Leave | Eviction] = []
@@ -175,7 +175,7 @@ class Intake:
             taken.annexes = [annex for annex in taken.annexes if self._replica.holds(annex)]
         return taken
 
-    def _take_credentials(self, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_credentials(self, attached: Mapping[bytes, Certificate], taken: IntakeResult) -> None:
         # A countersignature brings its node certificate with it. Alone, the node certificate would be verified and then
         # forgotten.
         later = [key for key, certificate in attached.items() if isinstance(certificate, NodeCertificate)]
@@ -193,23 +193,23 @@ class Intake:
                 if isinstance(certificate, InviteCertificate) and key not in self._chain:
                     self._try_establish(self._chain.establish_invite, key, attached, taken)
 
-    def _drop_displaced(self, taken: Taken) -> None:
+    def _drop_displaced(self, taken: IntakeResult) -> None:
         """Forget the nodes whose credentials had to make room for others of the same invite."""
         displaced, self._chain.displaced = self._chain.displaced, []
-        for standing in displaced:
-            taken.obsolete += [standing.credential, standing.certificate]
-            record = self._replica.records.get(standing.node)
-            if record is not None and record.credential == standing.credential:
+        for certified in displaced:
+            taken.obsolete += [certified.credential, certified.certificate]
+            record = self._replica.records.get(certified.node)
+            if record is not None and record.credential == certified.credential:
                 taken.obsolete += self._replica.drop(record)
-                taken.changed[standing.node] = []
-                taken.first_seen.discard(standing.node)
+                taken.changed[certified.node] = []
+                taken.first_seen.discard(certified.node)
 
     def _try_establish(
         self,
         establish: Callable[[bytes, Mapping[bytes, Certificate]], object],
         key: bytes,
         attached: Mapping[bytes, Certificate],
-        taken: Taken,
+        taken: IntakeResult,
     ) -> None:
         try:
             establish(key, attached)
@@ -221,10 +221,10 @@ class Intake:
 
     def _try_take(
         self,
-        take: Callable[[S, Mapping[bytes, Certificate], Taken], None],
+        take: Callable[[S, Mapping[bytes, Certificate], IntakeResult], None],
         statement: S,
         attached: Mapping[bytes, Certificate],
-        taken: Taken,
+        taken: IntakeResult,
     ) -> None:
         try:
             take(statement, attached, taken)
@@ -236,7 +236,7 @@ class Intake:
             else:
                 self.refused[error.problem.code] += 1
 
-    def _take_record(self, record: Record, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_record(self, record: Record, attached: Mapping[bytes, Certificate], taken: IntakeResult) -> None:
         known = self._replica.records.get(record.node)
         if known is not None and (known.hash == record.hash or record.counter < known.counter):
             return
@@ -244,10 +244,10 @@ class Intake:
             raise RemoteError("author-rate", "this author writes too many records")
         if not self._verifier.signed(record, record.node):
             raise RemoteError("bad-signature", "the record is not signed by its node")
-        standing = self._chain.establish(record.credential, attached)
-        if standing.node != record.node:
+        certified = self._chain.establish(record.credential, attached)
+        if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        deduplicate(record, standing)
+        deduplicate(record, certified)
         outcome = self._replica.add(record)
         if known is not None and self._now is not None:
             # The author's allowance is charged only after all checks. Otherwise others could use it up with forged
@@ -259,18 +259,22 @@ class Intake:
             self._record_change(taken, record, known)
             if known is None or known.credential != record.credential:
                 taken.first_seen.add(record.node)
-            before = self._chain.standing(known.credential) if known is not None else None
-            if before is not None and before.credential != standing.credential and before.entrance == standing.entrance:
+            before = self._chain.certified(known.credential) if known is not None else None
+            if (
+                before is not None
+                and before.credential != certified.credential
+                and before.joined_with == certified.joined_with
+            ):
                 # The certificate was renewed. If the node has come in by another invite, its first credential is kept,
                 # because it counts as a use of the first invite.
                 taken.obsolete += self._chain.forget(before.credential, self._in_use)
 
-    def _in_use(self, standing: Standing) -> bool:
+    def _in_use(self, certified: CertifiedNode) -> bool:
         """Whether the node's record names this credential, or will: a node that was just let in has no record yet."""
-        record = self._replica.records.get(standing.node)
-        return record is None or record.credential == standing.credential
+        record = self._replica.records.get(certified.node)
+        return record is None or record.credential == certified.credential
 
-    def _check_counter(self, outcome: Outcome, statement: Record | Annex, message: str, taken: Taken) -> None:
+    def _check_counter(self, outcome: Outcome, statement: Record | Annex, message: str, taken: IntakeResult) -> None:
         """Raise an alarm if a node used one counter for two documents."""
         conflict = outcome in (Outcome.CONFLICT_TAKEN, Outcome.CONFLICT_REFUSED)
         if conflict and self._alarmed.get(statement.node, 0) < statement.counter:
@@ -278,7 +282,7 @@ class Intake:
             hint = "two daemons may be running with the same state; stop one, and evict the node if this continues"
             taken.alarms.append(Problem(DOUBLE_COUNTER, message, hint))
 
-    def _take_annex(self, annex: Annex, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_annex(self, annex: Annex, attached: Mapping[bytes, Certificate], taken: IntakeResult) -> None:
         record = self._replica.records.get(annex.node)
         if record is None:
             raise RemoteError("unknown-node", "the annex is from an unknown node")
@@ -312,7 +316,9 @@ class Intake:
             self._recent_annexes.clear()
         self._recent_annexes.add(annex.raw)
 
-    def _take_remove(self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate], taken: Taken) -> None:
+    def _take_remove(
+        self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate], taken: IntakeResult
+    ) -> None:
         known = self._replica.known_remove(remove)
         if known is not None and known.hash == remove.hash:
             return
@@ -329,8 +335,8 @@ class Intake:
                     taken.changed.setdefault(node, [])
             about = remove.evicted if isinstance(remove, Eviction) else remove.node
             record = self._replica.records.get(about)
-            standing = self._chain.standing(record.credential) if record is not None else None
-            if record is not None and standing is not None and self._has_ended(record, standing):
+            certified = self._chain.certified(record.credential) if record is not None else None
+            if record is not None and certified is not None and self._has_ended(record, certified):
                 # A node whose membership has ended must not keep the room that its annexes take.
                 self._replica.forget(about)
                 self._recent_annexes.clear()
@@ -360,16 +366,16 @@ class Intake:
             raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self._chain.establish_issuer(about.document.hash, {about.document.hash: about})
 
-    def _has_ended(self, record: Record, standing: Standing) -> bool:
+    def _has_ended(self, record: Record, certified: CertifiedNode) -> bool:
         """Whether this membership of a node was ended by the node itself or by an admin."""
         removes = (*self._replica.evictions(record.node), self._replica.leaves.get(record.node))
         return any(
             remove is not None
-            and (remove.covers(standing.serial, record.counter) or remove.ends_invite(standing.entrance))
+            and (remove.covers(certified.serial, record.counter) or remove.ends_invite(certified.joined_with))
             for remove in removes
         )
 
-    def _record_change(self, taken: Taken, statement: Record | Remove, replaced: Record | Remove | None) -> None:
+    def _record_change(self, taken: IntakeResult, statement: Record | Remove, replaced: Record | Remove | None) -> None:
         taken.changed.setdefault(statement.node, []).append(statement)
         if replaced is not None and self._replica.spares.get(statement.node) is not replaced:
             taken.obsolete.append(replaced.hash)

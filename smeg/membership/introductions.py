@@ -57,7 +57,7 @@ def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wa
 def state_for_member(ledger: Ledger, records: Iterable[Record], curve: bytes, digest: bytes) -> list[bytes]:
     """The payloads with all documents of the mesh. Empty if the sender is no member, or has the same `digest`."""
     members = (ledger.roster.get(record.node) for record in records)
-    if not any(member is not None and member.standing.curve == curve for member in members):
+    if not any(member is not None and member.certified.curve == curve for member in members):
         return []
     if digest == ledger.replica.digest.of():
         return []

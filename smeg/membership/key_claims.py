@@ -8,7 +8,7 @@ from __future__ import annotations
 from immutables import Map
 
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 
 
 class KeyClaims:
@@ -25,7 +25,7 @@ class KeyClaims:
         made._holders, made._shared = self._holders, self._shared
         return made
 
-    def move(self, node: NodeKey, before: Standing | None, now: Standing | None) -> set[NodeKey]:
+    def move(self, node: NodeKey, before: CertifiedNode | None, now: CertifiedNode | None) -> set[NodeKey]:
         """Note that a node has another standing than before, or none. Returns the nodes that share a key with it, or
         did."""
         old, new = _keys(before), _keys(now)
@@ -41,11 +41,11 @@ class KeyClaims:
                     self._shared = self._shared.set(key, self._shared.get(key, frozenset({holder})) | {node})
         return affected | self.rivals(now) if now is not None else affected
 
-    def rivals(self, standing: Standing) -> set[NodeKey]:
+    def rivals(self, certified: CertifiedNode) -> set[NodeKey]:
         """The other nodes that claim a key of this standing."""
         if not self._shared:
             return set()
-        return {node for key in _keys(standing) for node in self._shared.get(key, ())} - {standing.node}
+        return {node for key in _keys(certified) for node in self._shared.get(key, ())} - {certified.node}
 
     def _release(self, key: bytes, node: NodeKey) -> frozenset[NodeKey]:
         """Note that a node no longer claims a key. Returns the nodes that still claim it, if there were several."""
@@ -58,5 +58,5 @@ class KeyClaims:
         return left
 
 
-def _keys(standing: Standing | None) -> frozenset[bytes]:
-    return frozenset() if standing is None else frozenset({standing.wireguard, standing.curve})
+def _keys(certified: CertifiedNode | None) -> frozenset[bytes]:
+    return frozenset() if certified is None else frozenset({certified.wireguard, certified.curve})

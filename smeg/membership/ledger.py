@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from smeg.documents.verifier import Verifier
 from smeg.membership.chain import Chain
-from smeg.membership.intake import Intake, Taken
+from smeg.membership.intake import Intake, IntakeResult
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster
@@ -33,7 +33,7 @@ class Ledger:
     def mesh(self) -> str:
         return self.chain.mesh
 
-    def take(self, documents: Iterable[bytes], wall: int, now: float | None = None) -> Taken:
+    def take(self, documents: Iterable[bytes], wall: int, now: float | None = None) -> IntakeResult:
         """Take in all documents that pass the checks, and judge the nodes that they concern. `wall` is in seconds since
         1970.
 

@@ -62,7 +62,7 @@ class LineTimes:
             before = self._reported.get(mesh, m.LinesMeasured(mesh, 0, {}, {}, UNKNOWN))
             holders = self._switchboard.holders(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
-            tunnels = {member.standing.wireguard: slow[curve] for curve, member in holders.items()}
+            tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
             message = m.LinesMeasured(mesh, before.version, members, tunnels, least)
             if message != before:
                 self._reported[mesh] = message = replace(message, version=before.version + 1)

@@ -3,7 +3,7 @@
 While an admin's daemon is up, it renews the certificates of all members that are up. A member whose certificate ends
 all the same is out. Without an admin every certificate ends within a year. Then the members themselves keep the mesh
 alive: each one writes into its record which of the next few members, in the order of keys, it sees
-(`smeg.documents.attendance`). A member is out when one of those before it has missed it for a year.
+(`smeg.documents.presence_reports`). A member is out when one of those before it has missed it for a year.
 
 A date counts only as far as two nodes agree on it: the one that was seen, and the one that saw it. So one wrong clock,
 or one member that lies, neither keeps nor removes another member.
@@ -15,10 +15,10 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from smeg.documents.attendance import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, read_attendance
 from smeg.documents.certificates import TERM, AdminCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Record, Standing
+from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, read_presence_report
+from smeg.documents.records import CertifiedNode, Record
 from smeg.membership.admins import Admins
 from smeg.membership.certificate_store import CertificateStore
 from smeg.membership.replica import Replica
@@ -64,20 +64,20 @@ class Presence:
         self._cache_key, self._cache = (self._replica.records, day), self._read(ignored, wall)
         return True
 
-    def stays(self, standing: Standing, wall: int) -> bool:
+    def stays(self, certified: CertifiedNode, wall: int) -> bool:
         """Whether a node is a member although its certificate has ended."""
-        admin = self._chain.issuer(standing.admin)
-        if is_time_limited(standing, admin if isinstance(admin, AdminCertificate) else None):
+        admin = self._chain.issuer(certified.admin)
+        if is_time_limited(certified, admin if isinstance(admin, AdminCertificate) else None):
             return False
         sightings, admins = self._cache = self._cache or self._read((), wall)
-        return sightings.stays(self._replica.records[standing.node], standing.expires, admins, wall)
+        return sightings.stays(self._replica.records[certified.node], certified.expires, admins, wall)
 
-    def proof(self, standing: Standing, wall: int) -> list[Record]:
+    def proof(self, certified: CertifiedNode, wall: int) -> list[Record]:
         """Some of the records that prove why a node does not stay."""
         if self._cache is None:
             return []
         sightings, admins = self._cache
-        missing = sightings.proof(standing.node, standing.expires, admins, wall)
+        missing = sightings.proof(certified.node, certified.expires, admins, wall)
         return [self._replica.records[node] for node in missing if node in self._replica.records]
 
     def _read(self, ignored: Collection[NodeKey], wall: int) -> tuple[Sightings, frozenset[NodeKey]]:
@@ -86,10 +86,10 @@ class Presence:
         serials = {admin.serial for admin in current if admin.key not in records}
         admins, ended = {admin.key for admin in current if admin.key in records}, set[NodeKey]()
         for node, record in records.items():
-            standing = self._chain.standing(record.credential)
-            if standing is not None and standing.expires <= wall:
+            certified = self._chain.certified(record.credential)
+            if certified is not None and certified.expires <= wall:
                 ended.add(node)
-            if standing is not None and standing.countersigner is None and standing.serial in serials:
+            if certified is not None and certified.countersigner is None and certified.serial in serials:
                 admins.add(node)
         return Sightings(records, ended | admins, ignored), frozenset(admins)
 
@@ -121,7 +121,7 @@ class Sightings:
         nodes = sorted(records)
         days: list[int] = []
         for index, node in enumerate(nodes):
-            report = read_attendance(records[node].attendance)
+            report = read_presence_report(records[node].presence_report)
             if report is None or node in ignored:
                 continue
             days.append(report.day)
@@ -134,7 +134,7 @@ class Sightings:
                 if day < report.day:
                     self._missed[other].append(_Missed(node, max(day, report.since), report.day))
                 if day:
-                    own = read_attendance(records[other].attendance)
+                    own = read_presence_report(records[other].presence_report)
                     self._seen[other].append((day if own is None else min(day, own.day), report.since))
         self._latest = sorted(days)[-2] if len(days) > 1 else 0
 
@@ -142,7 +142,7 @@ class Sightings:
         """Whether the node of a record is still a member although its certificate has ended. `admins` are the nodes
         that are admins. `ended` and `wall` are in seconds since 1970."""
         node = record.node
-        if node not in self._seen and not record.attendance:
+        if node not in self._seen and not record.presence_report:
             # The node runs an older version, and no node with a newer one has ever seen it.
             return False
         if min(wall // DAY, self._latest) - self._last(node, ended // DAY, admins) >= AT_MOST:
@@ -171,7 +171,7 @@ class Sightings:
     def _was_there(self, admin: NodeKey, ended: int) -> bool:
         """Whether an admin was up when a certificate ended, and for some time after that."""
         record = self._records.get(admin)
-        own = read_attendance(record.attendance) if record is not None else None
+        own = read_presence_report(record.presence_report) if record is not None else None
         seen = max((day for day, _ in self._seen.get(admin, ())), default=0)
         return own is not None and own.since <= ended and seen >= ended + REFUSED
 
@@ -188,8 +188,8 @@ def _following(nodes: list[NodeKey], index: int, last: bytes) -> Iterator[NodeKe
         yield other
 
 
-def is_time_limited(standing: Standing, admin: AdminCertificate | None) -> bool:
+def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
     term and could have given more. A serial number is the time of signing, or later if a clock was ahead."""
-    lasts = standing.expires - standing.serial
-    return 0 < lasts < TERM / 2 and standing.expires < (admin.grant.expires if admin is not None else 0)
+    lasts = certified.expires - certified.serial
+    return 0 < lasts < TERM / 2 and certified.expires < (admin.grant.expires if admin is not None else 0)

@@ -10,11 +10,11 @@ from collections.abc import Iterable
 
 from immutables import Map
 
+from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import PREFIX_BYTES, Standing
+from smeg.documents.records import PREFIX_BYTES, CertifiedNode
 from smeg.documents.removes import Confirmation, Eviction
-from smeg.documents.rulings import is_expiry
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
@@ -83,20 +83,20 @@ class Removals:
                 )
         return set().union(*map(self._chain.users, invites))
 
-    def is_removed(self, standing: Standing) -> bool:
+    def is_removed(self, certified: CertifiedNode) -> bool:
         """Whether a node has left under its present certificate, or was evicted."""
-        if any(evict.ends_invite(standing.entrance) for evict in self._replica.evictions(standing.node)):
+        if any(evict.ends_invite(certified.joined_with) for evict in self._replica.evictions(certified.node)):
             return True
-        return not self._replica.present(standing.node, lambda _: standing.serial)
+        return not self._replica.present(certified.node, lambda _: certified.serial)
 
-    def is_orphaned(self, standing: Standing) -> bool:
+    def is_orphaned(self, certified: CertifiedNode) -> bool:
         """Whether a node, or any node on which it rests, was cut off by an evict or an admin change. The answer is kept
         by credential until the next evict."""
         if not self._replica.evicts:
             return False
-        unknown: list[Standing] = []
+        unknown: list[CertifiedNode] = []
         orphaned = False
-        for link in standing.with_ancestors():
+        for link in certified.with_ancestors():
             known = self._orphan_cache.get(link.credential)
             if known is not None:
                 orphaned = known
@@ -107,7 +107,7 @@ class Removals:
             self._orphan_cache = self._orphan_cache.set(link.credential, orphaned)
         return orphaned
 
-    def _is_admission_void(self, standing: Standing) -> bool:
+    def _is_admission_void(self, certified: CertifiedNode) -> bool:
         """Whether the admission of a node is void, without regard to the nodes on which it rests. There are three
         reasons:
 
@@ -116,28 +116,28 @@ class Removals:
         2. An evict has ended its invite, and does not list the node as staying.
         3. The peer that countersigned was evicted, and the evict does not list the node as staying.
         """
-        if not self._admins.is_in_force(standing.admin, standing.invite or standing.certificate):
+        if not self._admins.is_in_force(certified.admin, certified.invite or certified.certificate):
             return True
-        if standing.invite is not None:
-            ended = self._invite_ends.get(standing.invite, ())
-            if any(self._shuts_out(self._replica.evicts[key], standing) for key in ended):
+        if certified.invite is not None:
+            ended = self._invite_ends.get(certified.invite, ())
+            if any(self._shuts_out(self._replica.evicts[key], certified) for key in ended):
                 return True
-        above = standing.parent
+        above = certified.parent
         return above is not None and any(
-            standing.node[:PREFIX_BYTES] not in evict.admitted
+            certified.node[:PREFIX_BYTES] not in evict.admitted
             for evict in self._replica.evictions(above.node)
-            if above.serial <= evict.serial or evict.ends_invite(above.entrance)
+            if above.serial <= evict.serial or evict.ends_invite(above.joined_with)
         )
 
-    def _shuts_out(self, evict: Eviction, standing: Standing) -> bool:
+    def _shuts_out(self, evict: Eviction, certified: CertifiedNode) -> bool:
         """Whether an evict ends the invite of a node and does not let it stay. If the invite had expired, nodes that an
         admin has confirmed stay all the same: the admin that lists the users may have forgotten some, after its disk
         was restored."""
-        if not evict.shuts_out(standing):
+        if not evict.shuts_out(certified):
             return False
         invite = self._chain.issuer(evict.invite)
         expired = isinstance(invite, InviteCertificate) and is_expiry(evict, invite)
-        return not expired or not self.is_confirmed(standing.node)
+        return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
         """Whether an admin had seen a node as a member before the node's invite was overdrawn."""
@@ -149,16 +149,16 @@ class Removals:
         evicts = self._replica.evicts
         return any(evict.ends_invite(invite) for evict in evicts.values()) or any(
             # An evict does not end an invite by which the node has come back later.
-            evict.serial >= standing.serial
-            for standing in (self._chain.standings_by_invite(invite) if evicts else ())
-            for evict in self._replica.evictions(standing.node)
+            evict.serial >= certified.serial
+            for certified in (self._chain.standings_by_invite(invite) if evicts else ())
+            for evict in self._replica.evictions(certified.node)
         )
 
-    def against(self, standing: Standing) -> list[Eviction]:
+    def against(self, certified: CertifiedNode) -> list[Eviction]:
         """The evicts and admin changes that concern a node, or a node on which it rests."""
         found: dict[NodeKey, Eviction] = {}
         changes: Iterable[Eviction] = ()
-        for link in standing.with_ancestors():
+        for link in certified.with_ancestors():
             ended = self._invite_ends.get(link.invite, ()) if link.invite is not None else ()
             evicts = (*self._replica.evictions(link.node), *(self._replica.evicts[key] for key in ended))
             found.update({evict.node: evict for evict in evicts})

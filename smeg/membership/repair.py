@@ -121,10 +121,10 @@ class Repair:
         return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, held)]
 
     def _annexes(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        return [[annex.raw] for annex in self._replica.said(node) if annex.hash[:_NAME] not in held]
+        return [[annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_NAME] not in held]
 
     def _names(self, node: NodeKey) -> list[bytes]:
-        return [annex.hash[:_NAME] for annex in self._replica.said(node)]
+        return [annex.hash[:_NAME] for annex in self._replica.sorted_annexes(node)]
 
     def _compare_annexes(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
         """The answer to a member that holds these annexes of a node: the documents that it lacks and, if it has annexes

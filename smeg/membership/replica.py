@@ -280,7 +280,7 @@ class Replica:
         for remove in (*other.evicts.values(), *other.leaves.values()):
             self.remove(remove)
         for node in other.annexes:
-            for annex in other.said(node):
+            for annex in other.sorted_annexes(node):
                 self.attach(annex)
 
     def present(self, node: NodeKey, serial_of: SerialOf) -> bool:
@@ -296,7 +296,7 @@ class Replica:
         kinds: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.evicts, self.leaves)
         return [held[node] for held in kinds if node in held]
 
-    def said(self, node: NodeKey) -> list[Annex]:
+    def sorted_annexes(self, node: NodeKey) -> list[Annex]:
         """The annexes of a node, in the order in which it wrote them."""
         return sorted(self.annexes.get(node, Map()).values(), key=lambda annex: (annex.counter, annex.label))
 

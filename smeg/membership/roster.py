@@ -17,7 +17,7 @@ from immutables import Map
 from smeg.documents.addresses import overlay_address
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, NodeCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member, Record, Standing
+from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Action, Eviction
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
@@ -58,7 +58,7 @@ class Roster:
         """Changes that are not in `_members` yet. So many updates in a row make only one new table, for example when
         everything is new."""
         self._quarantined = Members()
-        self._others: Map[NodeKey, Standing] = Map()
+        self._others: Map[NodeKey, CertifiedNode] = Map()
         """The standings by which all other nodes were judged: those that are neither members nor in quarantine."""
         self._ousted: Map[NodeKey, None] = Map()
         """Nodes that were evicted or orphaned. They do not count as users of their invites."""
@@ -138,8 +138,8 @@ class Roster:
         due: list[NodeKey] = []
         if wall >= self._next_expiry:
             members = self.members.values()
-            due = [member.key for member in members if member.standing.expires <= wall]
-            later = (member.standing.expires for member in members if member.standing.expires > wall)
+            due = [member.key for member in members if member.certified.expires <= wall]
+            later = (member.certified.expires for member in members if member.certified.expires > wall)
             self._next_expiry = min(later, default=float("inf"))
         if (due or self._overdue or self._expired) and self._presence.refresh(self._ousted, wall, force=bool(due)):
             # Other members may have seen these nodes since.
@@ -148,31 +148,31 @@ class Roster:
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records of members that prove why a node has expired."""
-        standing = self._standing(node)
-        return [] if standing is None or node not in self._expired else self._presence.proof(standing, wall)
+        certified = self._standing(node)
+        return [] if certified is None or node not in self._expired else self._presence.proof(certified, wall)
 
     def verdict(self, node: NodeKey, wall: int) -> Verdict:
         """Whether a node is a member and, if not, why."""
-        standing = self._standing(node)
-        if standing is None:
+        certified = self._standing(node)
+        if certified is None:
             return Verdict.UNKNOWN
-        if self.removals.is_removed(standing):
+        if self.removals.is_removed(certified):
             return Verdict.REMOVED
-        if self.removals.is_orphaned(standing):
+        if self.removals.is_orphaned(certified):
             return Verdict.ORPHANED
-        if self._usurps(standing):
+        if self._usurps(certified):
             return Verdict.USURPING
-        if standing.invite is not None and self._overdrawn(standing.invite) and not self.removals.is_confirmed(node):
+        if certified.invite is not None and self._overdrawn(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
-        return Verdict.MEMBER if standing.expires > wall or self._presence.stays(standing, wall) else Verdict.EXPIRED
+        return Verdict.MEMBER if certified.expires > wall or self._presence.stays(certified, wall) else Verdict.EXPIRED
 
     def evictions_against(self, node: NodeKey, curve: bytes) -> list[Eviction]:
         """The evicts and admin changes because of which the node with this CURVE key is no member. Empty if it is a
         member, or has left."""
-        standing = self._standing(node)
-        if standing is None or standing.curve != curve or self.get(node) is not None:
+        certified = self._standing(node)
+        if certified is None or certified.curve != curve or self.get(node) is not None:
             return []
-        return self.removals.against(standing)
+        return self.removals.against(certified)
 
     def gone(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
         """The nodes that were members before and are not now, each with the reason: the kind of remove, or the
@@ -195,11 +195,11 @@ class Roster:
         if before is None and after is None:
             return set()
         affected = self._claims.move(node, before, after)
-        old_invite = before.entrance if before is not None and node not in self._ousted else None
+        old_invite = before.joined_with if before is not None and node not in self._ousted else None
         # A node that is out does not count as a user of its invite. So if a peer lets in made-up nodes, its eviction
         # undoes the harm.
         is_ousted = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
-        new_invite = None if is_ousted or after is None else after.entrance
+        new_invite = None if is_ousted or after is None else after.joined_with
         if is_ousted != (node in self._ousted):
             self._ousted = self._ousted.set(node, None) if is_ousted else self._ousted.delete(node)
         if old_invite != new_invite:
@@ -209,11 +209,11 @@ class Roster:
                     affected |= self._users_if_overdraft_changed(invite)
         return affected
 
-    def _usurps(self, standing: Standing) -> bool:
+    def _usurps(self, certified: CertifiedNode) -> bool:
         """Whether a node claims a key without proof, and another node has proven that it holds this key. Proofs are
         checked only if two nodes claim the same key."""
-        rivals = self._claims.rivals(standing)
-        if not rivals or self._proven(standing):
+        rivals = self._claims.rivals(certified)
+        if not rivals or self._proven(certified):
             return False
         standings = (found for rival in rivals if (found := self._standing(rival)) is not None)
         return any(
@@ -221,8 +221,8 @@ class Roster:
             for rival in standings
         )
 
-    def _proven(self, standing: Standing) -> bool:
-        certificate = self._chain.certificate(standing.certificate)
+    def _proven(self, certified: CertifiedNode) -> bool:
+        certificate = self._chain.certificate(certified.certificate)
         return isinstance(certificate, NodeCertificate) and certificate.proven
 
     def _users_if_overdraft_changed(self, invite: bytes) -> set[NodeKey]:
@@ -231,12 +231,12 @@ class Roster:
             return set()
         self._overdrawn_before ^= frozenset({invite})
         known = (*self.members.values(), *self._quarantined.values())
-        standings = (*(member.standing for member in known), *self._others.values())
-        return {standing.node for standing in standings if standing.invite == invite}
+        standings = (*(member.certified for member in known), *self._others.values())
+        return {certified.node for certified in standings if certified.invite == invite}
 
-    def _last_standing(self, node: NodeKey) -> Standing | None:
+    def _last_standing(self, node: NodeKey) -> CertifiedNode | None:
         known = self.get(node) or self._quarantined.get(node)
-        return self._others.get(node) if known is None else known.standing
+        return self._others.get(node) if known is None else known.certified
 
     def _judge(self, nodes: Iterable[NodeKey], wall: int) -> bool:
         """Judge these nodes, and update the tables. Returns whether that changed anything."""
@@ -257,11 +257,11 @@ class Roster:
                 quarantined[node] = in_quarantine
             if (verdict is Verdict.EXPIRED) != (node in self._expired):
                 expiry_changed.add(node)
-            if member is not None and member.standing.expires <= wall:
+            if member is not None and member.certified.expires <= wall:
                 overdue.add(node)
-            standing = self._standing(node) if member is None and in_quarantine is None else None
-            if standing is not None:
-                self._others = self._others.set(node, standing)
+            certified = self._standing(node) if member is None and in_quarantine is None else None
+            if certified is not None:
+                self._others = self._others.set(node, certified)
             elif node in self._others:
                 self._others = self._others.delete(node)
         self._expired ^= frozenset(expiry_changed)
@@ -278,14 +278,14 @@ class Roster:
         record = self._replica.records[node]
         if before is not None and before.record is record:
             return before
-        standing = self._chain.standing(record.credential)
-        assert standing is not None, "verdict looked it up"
-        self._next_expiry = min(self._next_expiry, standing.expires)
-        return Member(node, record, standing, overlay_address(self._mesh, standing.wireguard, record.collision))
+        certified = self._chain.certified(record.credential)
+        assert certified is not None, "verdict looked it up"
+        self._next_expiry = min(self._next_expiry, certified.expires)
+        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
 
-    def _standing(self, node: NodeKey) -> Standing | None:
+    def _standing(self, node: NodeKey) -> CertifiedNode | None:
         record = self._replica.records.get(node)
-        return None if record is None else self._chain.standing(record.credential)
+        return None if record is None else self._chain.certified(record.credential)
 
     def _overdrawn(self, invite: bytes) -> bool:
         certificate = self._chain.issuer(invite)

@@ -13,7 +13,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import Remove
-from smeg.membership.intake import Taken
+from smeg.membership.intake import IntakeResult
 from smeg.membership.ledger import Ledger
 from smeg.wire import Word, chunks
 
@@ -50,7 +50,7 @@ class Rumours:
         self.due_at: float | None = None
         """When the news goes to the neighbours; None while there is nothing new."""
 
-    def add(self, taken: Taken, sender: NodeKey | None, now: float) -> None:
+    def add(self, taken: IntakeResult, sender: NodeKey | None, now: float) -> None:
         """Note the documents that count now. `sender` is the member that sent them; None for documents from this node,
         or from a stranger."""
         chain = self._ledger.chain

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from smeg import messages as m
 from smeg.documents.addresses import MESH_ID
 from smeg.documents.certificates import Role
+from smeg.documents.code_endpoints import gossip_endpoints
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.found_at import gossip_endpoints
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import RemoteError
@@ -26,7 +26,7 @@ members."""
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ConnectionTarget:
     """How to reach a node: its CURVE key, and the endpoints to dial if there is no connection. Most clients have no
     endpoints."""
 
@@ -68,7 +68,7 @@ class Switchboard:
         self._dialled[message.mesh, message.curve] = message.endpoints
 
     def found_at(self, message: m.MembersFoundAt) -> None:
-        self._code_endpoints[message.mesh] = message.places
+        self._code_endpoints[message.mesh] = message.endpoints
 
     def meshes(self) -> list[str]:
         """The meshes whose members are known here, or for which a node was dialled."""
@@ -109,7 +109,7 @@ class Switchboard:
     def _published(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
         found = self._code_endpoints.get(mesh)
         return (
-            gossip_endpoints(found.get(member.standing.curve), member.record.gossip) if found else member.record.gossip
+            gossip_endpoints(found.get(member.certified.curve), member.record.gossip) if found else member.record.gossip
         )
 
     def peers(self, but: NodeKey) -> Iterator[bytes]:
@@ -117,28 +117,28 @@ class Switchboard:
         for members in self._members.values():
             for key, member in members.items():
                 if member.role is Role.PEER and key != but:
-                    yield member.standing.curve
+                    yield member.certified.curve
 
-    def member(self, mesh: str, key: NodeKey) -> Line:
+    def member(self, mesh: str, key: NodeKey) -> ConnectionTarget:
         """How to reach a member. Raises `RemoteError` (`unknown-member`)."""
         members = self._members.get(mesh)
         member = members.get(key) if members is not None else None
         if member is None:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
         # A token or another host may know other endpoints. The member may have moved since it signed its record.
-        dialled = self._dialled.get((mesh, member.standing.curve), ())
+        dialled = self._dialled.get((mesh, member.certified.curve), ())
         known = self._published(mesh, member)
         endpoints = tuple(dict.fromkeys((*known, *dialled))) if dialled else known
         if member.role is Role.CLIENT:
             # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
             # others out.
             endpoints = tuple(each for each in endpoints if self.is_near(each.host))
-        return Line(member.standing.curve, endpoints)
+        return ConnectionTarget(member.certified.curve, endpoints)
 
-    def line(self, message: m.SendMember | m.SendGuest) -> Line:
+    def line(self, message: m.SendMember | m.SendGuest) -> ConnectionTarget:
         """How to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
         if isinstance(message, m.SendGuest):
-            return Line(message.to, self._dialled.get((message.mesh, message.to), ()))
+            return ConnectionTarget(message.to, self._dialled.get((message.mesh, message.to), ()))
         return self.member(message.mesh, message.to)
 
     def receive(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> m.Received:

@@ -33,7 +33,7 @@ class SelfConfigured:
     provisional: bool = False
     """Whether the node's record keeps the endpoints that it has now, if it has any."""
     role: str = "peer"
-    """The role that the user wants for the node: see `Wish`."""
+    """The role that the user wants for the node: see `RoleSetting`."""
 
 
 @dataclass(frozen=True, slots=True)

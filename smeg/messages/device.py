@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
-from smeg.model.device import DeviceState, Handshake
+from smeg.model.device import DeviceState, PeerStats
 from smeg.model.static_clients import StaticClient
 
 
@@ -97,4 +97,4 @@ class HandshakesSeen:
     """The state of all tunnels, by WireGuard public key."""
 
     mesh: str
-    handshakes: Mapping[bytes, Handshake]
+    handshakes: Mapping[bytes, PeerStats]

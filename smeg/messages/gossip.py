@@ -91,7 +91,7 @@ class MembersFoundAt:
 
     mesh: str
     version: int
-    places: Mapping[bytes, Endpoint]
+    endpoints: Mapping[bytes, Endpoint]
     """By the CURVE key of the member."""
 
 
@@ -262,7 +262,7 @@ class PortsOpened:
 
     mesh: str
     version: int
-    places: tuple[Endpoint, Endpoint] | None
+    endpoints: tuple[Endpoint, Endpoint] | None
     """For gossip and for WireGuard; None if the router forwards nothing."""
 
 

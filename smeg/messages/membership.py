@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member, Standing
+from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.removes import Eviction
 from smeg.errors import Problem
 from smeg.messages.people import Reply
@@ -44,7 +44,7 @@ class AuthorityChanged:
     """All admins, beginning with the one that has been an admin for longest."""
     evicts: Mapping[NodeKey, Eviction]
     """All evictions, and all other documents of admins in that form: see `documents.removes`."""
-    credentials: Mapping[bytes, Standing] = field(default_factory=dict)
+    credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
 
 

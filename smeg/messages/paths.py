@@ -30,13 +30,13 @@ class TunnelsSeen:
     mesh: str
     version: int
     silent: Mapping[NodeKey, Silence]
-    shaken: frozenset[NodeKey] = frozenset()
+    direct_works: frozenset[NodeKey] = frozenset()
     """Members to which a direct path works that was agreed on. A handshake or an answered probe has shown it."""
-    places: tuple[Endpoint, ...] = ()
+    own_endpoints: tuple[Endpoint, ...] = ()
     """Endpoints at which the interface may be reached on the networks of this host. Only set if a tunnel is silent."""
-    open_again: frozenset[NodeKey] = frozenset()
+    udp_restored: frozenset[NodeKey] = frozenset()
     """Members whose packets go over the gossip connection, although their WireGuard answers over UDP again."""
-    alone: bool = False
+    udp_blocked: bool = False
     """Whether no member answers over UDP. Then a tunnel that seems to work is only idle."""
 
 
@@ -47,12 +47,12 @@ class TunnelsUsed:
     mesh: str
     version: int
     members: frozenset[NodeKey]
-    places: tuple[Endpoint, ...]
+    own_endpoints: tuple[Endpoint, ...]
     """Endpoints at which the interface may be reached on the networks of this host."""
 
 
 @dataclass(frozen=True, slots=True)
-class PathsLeft:
+class PathsInherited:
     """The agreements that an earlier daemon had with other members, as far as its interface shows them."""
 
     mesh: str
@@ -84,11 +84,11 @@ class PathsChanged:
     """Whether other members send packets to each other through this node."""
     unfit: frozenset[NodeKey] = frozenset()
     """Peers that this node should not choose as its relay, because they do not work for some member."""
-    also_at: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
+    extra_endpoints: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
     """Peers whose own tunnel does not answer, and endpoints where they may be in addition to the published ones."""
     by_tcp: frozenset[NodeKey] = frozenset()
     """Members to which this node's WireGuard sends over the gossip connection."""
-    narrow: frozenset[NodeKey] = frozenset()
+    small_packets_only: frozenset[NodeKey] = frozenset()
     """Members whose packets take the gossip connection because only small ones get through by UDP."""
 
 
@@ -117,7 +117,7 @@ class TcpTunnels:
         return {**self.served, **self.begun}
 
 
-class Lack(Enum):
+class NoKeyReason(Enum):
     """The reasons why the tunnel to a member has no preshared key, in words."""
 
     OFF = "presharedKeys is off on this node"
@@ -136,7 +136,7 @@ class PresharedKey:
     it."""
     used: bool = False
     """Whether there was a handshake since the two ends first had a key."""
-    lacks: Lack | None = None
+    no_key_reason: NoKeyReason | None = None
     """The reason if there is no key."""
 
 
@@ -147,7 +147,7 @@ class PresharedKeys:
     mesh: str
     version: int
     tunnels: Mapping[NodeKey, PresharedKey] = field(default_factory=dict)
-    lacks: Lack | None = None
+    no_key_reason: NoKeyReason | None = None
     """The reason if this node agrees on no keys at all."""
 
 
@@ -175,7 +175,7 @@ class PresharedApplied:
 
 
 @dataclass(frozen=True, slots=True)
-class ShakeHands:
+class RestartTunnel:
     """The obstacle to handshakes with this WireGuard key is gone, so try one at once."""
 
     mesh: str

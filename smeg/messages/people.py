@@ -33,7 +33,7 @@ class NamesServed:
     """The state of the DNS server: where it answers, how many questions it got, and the problems with it."""
 
     version: int
-    places: tuple[str, ...]
+    endpoints: tuple[str, ...]
     asked: int
     dropped: int
     problems: tuple[Problem, ...]
@@ -46,7 +46,7 @@ class MetricsServed:
     """The address of the metrics page, or the problem with it."""
 
     version: int
-    place: str
+    endpoint: str
     problem: Problem | None = None
 
 

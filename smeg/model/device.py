@@ -97,7 +97,7 @@ these."""
 
 
 @dataclass(frozen=True, slots=True)
-class Handshake:
+class PeerStats:
     """WireGuard's counters for one peer, and its endpoint, at this moment."""
 
     endpoint: Endpoint | None
@@ -208,10 +208,10 @@ class OnHost(Protocol):
     def descriptors(self) -> tuple[int, ...]:
         """File descriptors that become readable when another program has changed something."""
 
-    def heard(self) -> bool:
+    def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
 
-    def look(self) -> DeviceState:
+    def read_link(self) -> DeviceState:
         """Read the state of the interface without the part that WireGuard reports. This is cheap. Raises
         `device-gone`."""
 
@@ -243,10 +243,10 @@ class Backend(Protocol):
         """Carry out the operations in order. The first failure (code `device-failed`) stops the rest; the next `read`
         shows which ones took effect."""
 
-    def handshakes(self) -> Mapping[bytes, Handshake]:
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
         """By public key."""
 
-    def narrow(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Limit the size of packets on these routes, in bytes. On all other routes the MTU is the limit."""
 
     def forwarding(self) -> Forwarding:

@@ -66,7 +66,7 @@ class Hooks:
     commands: Mapping[Hook, tuple[Command, ...]] = field(default_factory=dict)
     limit: float = 10.0
     """seconds that the commands of one hook may take together."""
-    told: Mapping[str, str] = field(default_factory=dict)
+    variables: Mapping[str, str] = field(default_factory=dict)
     """Environment variables, in addition to those for the hook, the interface and the addresses."""
 
     def of(self, hook: Hook, interface: str) -> list[Command]:
@@ -77,7 +77,7 @@ class Hooks:
     def environment(self, hook: Hook, interface: str, addresses: Iterable[str]) -> dict[str, str]:
         """All environment variables except `PATH` and `LANG`."""
         about = {"SMEG_HOOK": str(hook), "SMEG_INTERFACE": interface, "SMEG_ADDRESSES": " ".join(addresses)}
-        return {**self.told, **about}
+        return {**self.variables, **about}
 
 
 @dataclass(frozen=True, slots=True)

@@ -203,17 +203,17 @@ class Members(Mapping[NodeKey, Member]):
         for key, member in changed.items():
             for each, step in ((self._table.get(key), -1), (member, 1)):
                 if each is not None:
-                    possible_peers += step * (each.standing.role is Role.PEER)
+                    possible_peers += step * (each.certified.role is Role.PEER)
                     release_1 += step * (each.record.protocol == 1)
                     without_calm += step * (each.record.protocol < CALM_SINCE)
             declared_clients.discard(key)
             rekeyed.discard(key)
             reading.discard(key)
-            if member is not None and member.standing.former is not None:
+            if member is not None and member.certified.former is not None:
                 rekeyed.add(key)
             if member is not None and _must_decrypt(member):
                 reading.add(key)
-            if member is not None and member.record.client and member.standing.role is Role.PEER:
+            if member is not None and member.record.client and member.certified.role is Role.PEER:
                 declared_clients.add(key)
         made._possible_peers, made._release_1, made._without_calm = possible_peers, release_1, without_calm
         made.rekeyed = frozenset(rekeyed) if rekeyed != self.rekeyed else self.rekeyed
@@ -254,7 +254,7 @@ class Members(Mapping[NodeKey, Member]):
             return found
         for key in self.rekeyed:
             member = self._table[key]
-            former = member.standing.former
+            former = member.certified.former
             if former is not None and overlay_address(member.record.mesh, former.wireguard) == address:
                 return key
         return None
@@ -314,7 +314,7 @@ class Members(Mapping[NodeKey, Member]):
 
 def _must_decrypt(member: Member) -> bool:
     """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
-    can_relay = member.record.relays or member.standing.role is not Role.PEER
+    can_relay = member.record.relays or member.certified.role is not Role.PEER
     return member.record.protocol < END_TO_END_SINCE or not can_relay
 
 
@@ -323,7 +323,7 @@ def _is_metered(member: Member) -> bool:
 
 
 def _curve(member: Member) -> bytes:
-    return member.standing.curve
+    return member.certified.curve
 
 
 def _address(member: Member) -> IPv6Address:

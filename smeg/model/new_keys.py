@@ -14,7 +14,7 @@ import orjson
 from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_public
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 
 LABEL = "new-key"
 """The label of the annex."""
@@ -73,13 +73,13 @@ class KeyRequest:
             }
         )
 
-    def is_proven(self, mesh: str, standing: Standing) -> bool:
+    def is_proven(self, mesh: str, certified: CertifiedNode) -> bool:
         """Whether the proof is valid for the node with this standing."""
-        return proves_keys(self.proof, mesh, standing.node, self.wireguard, standing.curve)
+        return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
-    def former(self, standing: Standing, wall: int) -> FormerKey | None:
+    def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:
         """The node's present key as a former key; None if it should not stay valid."""
-        return FormerKey(standing.wireguard, self.port, wall + self.overlap) if self.overlap else None
+        return FormerKey(certified.wireguard, self.port, wall + self.overlap) if self.overlap else None
 
 
 @lru_cache(maxsize=64)

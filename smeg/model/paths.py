@@ -55,9 +55,9 @@ class Hop:
 
     def pack(self) -> bytes:
         """The bytes on the wire: `HOP_BYTES` and the names."""
-        return self._said() + self.signature
+        return self._signed_fields() + self.signature
 
-    def _said(self) -> bytes:
+    def _signed_fields(self) -> bytes:
         fixed = _HOP.pack(_mesh_bytes(self.mesh), self.node, self.near, self.far, self.weight, self.mask)
         return fixed + _text(self.name) + _text(self.mesh_name)
 
@@ -65,7 +65,7 @@ class Hop:
         """The bytes that the signature covers. `before` is the signature of the hop before it, or empty for the first
         hop."""
         to = prefix.network_address.packed + bytes([prefix.prefixlen])
-        return _DOMAIN + to + _mesh_bytes(into) + before + self._said()
+        return _DOMAIN + to + _mesh_bytes(into) + before + self._signed_fields()
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,7 +42,7 @@ _FEW = 0.1
 NOBODY: frozenset[NodeKey] = frozenset()
 
 
-def places(key: NodeKey) -> list[int]:
+def ring_positions(key: NodeKey) -> list[int]:
     """The positions of a key on all rings: 64 bits each, from one BLAKE2b hash."""
     digest = _hashes(key)
     return [int.from_bytes(digest[at : at + _POSITION_BYTES], "big") for at in range(0, len(digest), _POSITION_BYTES)]
@@ -116,7 +116,7 @@ def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...
         if sys.byteorder == "little":
             rows.byteswap()
         return tuple(_Ring.of(keys, rows[number::RINGS]) for number in range(width))
-    more, less = ([(places(key), key) for key in some] for some in (added, removed))
+    more, less = ([(ring_positions(key), key) for key in some] for some in (added, removed))
     return tuple(
         ring.change([(at[number], key) for at, key in more], [(at[number], key) for at, key in less])
         for number, ring in enumerate(rings)
@@ -168,7 +168,7 @@ class Rings:
     def _indexes(self, key: NodeKey) -> tuple[int, ...]:
         indexes = self._index_cache.get(key)
         if indexes is None:
-            found = zip(self._rings, places(key), strict=False)
+            found = zip(self._rings, ring_positions(key), strict=False)
             indexes = self._index_cache[key] = tuple(bisect_left(ring.positions, position) for ring, position in found)
         return indexes
 
@@ -197,7 +197,7 @@ class Rings:
         if not self.is_peer(key):
             return self.upstream(key, skip)
         behind = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
-        return _distinct([*behind, *self.hanging(key, skip)])
+        return _distinct([*behind, *self.clients_of(key, skip)])
 
     def observers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The members that watch a node, and decide whether it is dead. A peer is watched by the peer before it on each
@@ -214,7 +214,7 @@ class Rings:
         beside = [
             walk(ring, index, skip, key) for ring, index in enumerate(own) for walk in (self._after, self._before)
         ]
-        return _distinct([*beside, *self.hanging(key, skip)])
+        return _distinct([*beside, *self.clients_of(key, skip)])
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The peers to which a client connects: on each of two rings the first one after its position. They are
@@ -254,17 +254,17 @@ class Rings:
                     found = sorted([*others, min([*mine, (distance, key)])])[:most]
         return tuple(key for _, key in found)
 
-    def hanging(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
+    def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The clients that connect to a peer, sorted."""
         if not self._clients:
             return []
         near: list[NodeKey] = []
-        for ring, position in enumerate(places(peer)[:CLIENT_PEERS]):
+        for ring, position in enumerate(ring_positions(peer)[:CLIENT_PEERS]):
             # A client whose first peer is the same on both rings takes the next peer on the second one. So this looks
             # at all clients between the second live peer before this one and this one.
             first = self._before(ring, self._indexes(peer)[ring], skip, peer)
             second = first and self._before(ring, self._indexes(first)[ring], skip, peer, first)
-            near += self._between(ring, places(second)[ring], position) if second else self._clients
+            near += self._between(ring, ring_positions(second)[ring], position) if second else self._clients
         return sorted(key for key in dict.fromkeys(near) if key not in skip and peer in self.upstream(key, skip))
 
     def _between(self, ring: int, low: int, high: int) -> list[NodeKey]:

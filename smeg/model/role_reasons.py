@@ -25,7 +25,7 @@ def why_client(reason: str) -> str:
 def role_reason(member: Member) -> str:
     """Empty for a peer without a special reason."""
     reason = member.record.client
-    if member.standing.role is Role.CLIENT and reason != METERED:
+    if member.certified.role is Role.CLIENT and reason != METERED:
         return "its token permits no more"
     if reason and member.role is Role.PEER:
         return (

@@ -54,7 +54,7 @@ class Share:
     """Whether the member translates the addresses of others. Then the network needs no route back to the mesh."""
 
     @property
-    def place(self) -> Location:
+    def location(self) -> Location:
         return self.site, self.network
 
     def fields(self) -> dict[str, object]:
@@ -128,7 +128,7 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
     """Whether all members need IPv4 addresses: one that may share networks does so, or just asks for IPv4. Then it has
     the annex, perhaps with an empty list."""
     asking = (members.get(node) for node, own in annexes.items() if LABEL in own and own[LABEL].body)
-    return any(may_ask_for_ipv4(member.standing.grant) for member in asking if member is not None)
+    return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
 
 
 def member_addresses(
@@ -149,7 +149,7 @@ def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
     """The networks that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
     for node in sorted(node for node, by_label in annexes.items() if LABEL in by_label and node in members):
-        grant = members.table[node].standing.grant
+        grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
         if allowed:
             found[node] = allowed
@@ -167,7 +167,7 @@ def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location
     for node in sorted(shared):
         for share in shared[node]:
             if share.range:
-                found.setdefault(share.range, share.place)
+                found.setdefault(share.range, share.location)
     return found
 
 
@@ -179,11 +179,11 @@ def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Location]) -> t
             ranges.setdefault(location, number)
     taken = set(holders)
     found = []
-    for share in sorted(wanted, key=lambda share: share.place):
+    for share in sorted(wanted, key=lambda share: share.location):
         if isinstance(share.range, IPv4Network):
             found.append(share)
             continue
-        number = ranges.get(share.place, 0)
+        number = ranges.get(share.location, 0)
         if not number and share.network.prefixlen >= RANGED:
             number = _free(share, taken)
             taken.add(number)
@@ -228,7 +228,7 @@ def routes(
         first[each.network] = min(each.site, first.get(each.network, each.site))
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
-            part = range_of(mesh, share) if ranges.get(share.range) == share.place else None
+            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
             if part is not None:
                 leading.setdefault(part, []).append(node)
             if first[share.network] == share.site and share.network not in ranges:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from smeg.documents.card import BLANK, Card
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
+from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
 from smeg.model.new_keys import KeptKey, PlannedKey
@@ -38,7 +38,7 @@ class StoredMesh:
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[StaticClient, ...] = ()
     """Devices without a daemon that this node vouches for."""
-    card: Card = BLANK
+    card: NodeProfile = BLANK
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None
     """The key that replaces `wireguard` once an admin has signed for it."""

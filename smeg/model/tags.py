@@ -52,7 +52,7 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
 
 def tags_of(member: Member, settings: Mapping[str, Setting]) -> frozenset[str]:
     """A member's own tags count instead of those of its invitation."""
-    entrance = member.standing.entrance
+    entrance = member.certified.joined_with
     own = settings.get(of_member(member.key))
     if own is not None and (found := _read(own.value, entrance)) is not None:
         return found

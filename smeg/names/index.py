@@ -18,11 +18,11 @@ from ipaddress import IPv6Address
 from typing import Any
 
 from smeg.documents.addresses import node_id
-from smeg.documents.card import LABEL, Service
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import LABEL, Service
 from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceNames
-from smeg.membership.namesakes import first_named
+from smeg.membership.name_conflicts import name_keepers
 from smeg.model.members import Members
 
 MOST = 16
@@ -71,7 +71,7 @@ class MeshNames:
             return (min(claimed),)
         named = self._names.get(label, set())
         living = [key for key in named if key not in self._pruned]
-        return tuple(sorted(first_named(self.members, living or named))[:MOST])
+        return tuple(sorted(name_keepers(self.members, living or named))[:MOST])
 
     def leads(self, label: str) -> bool:
         """Whether a label leads to any member or device."""
@@ -89,7 +89,7 @@ class MeshNames:
         record = self.members[key].record
         if record.card.alias and self.called(record.card.alias) == (key,):
             return record.card.alias
-        first = first_named(self.members, self._names.get(record.name, ())) == [key]
+        first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
         return record.name if first and self.called(record.name) == (key,) else node_id(key)
 
     def devices_called(self, label: str) -> tuple[IPv6Address, ...]:
@@ -152,4 +152,4 @@ class MeshNames:
         if LABEL.fullmatch(record.name):
             yield self._names, record.name
         for service in record.card.services:
-            yield self._advertising, service.place
+            yield self._advertising, service.name_and_protocol

@@ -31,7 +31,7 @@ class Ipv4Names:
         before = self._addresses, self._machines
         self._addresses, shared = member_addresses(self.mesh, members, annexes), shares(members, annexes)
         ranges = holders(shared)
-        found = (share for each in shared.values() for share in each if ranges.get(share.range) == share.place)
+        found = (share for each in shared.values() for share in each if ranges.get(share.range) == share.location)
         self._machines = frozenset(
             (share.site, share.network, part) for share in found if (part := range_of(self.mesh.network, share))
         )

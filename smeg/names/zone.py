@@ -31,8 +31,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
-from smeg.documents.card import Service
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import Service
 from smeg.model.ipv4 import network_of
 from smeg.model.static_clients import static_clients
 from smeg.names.index import MeshNames
@@ -120,7 +120,7 @@ class Zone:
         """The name of this server."""
         return ("ns", *self.apex)
 
-    def hear(self, message: Message) -> None:
+    def update(self, message: Message) -> None:
         """Update the zone from a snapshot."""
         match message:
             case m.MembersChanged(mesh, members=members):
@@ -147,7 +147,7 @@ class Zone:
                 changed = False
         self.version += changed
 
-    def look(self) -> None:
+    def remove_expired(self) -> None:
         """Remove devices that have expired."""
         for mesh in self._annexes:
             self.version += self._update_devices(mesh)
@@ -192,7 +192,7 @@ class Zone:
             index, mesh_label = self._names[mesh], self._label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
-                services = {service.place for key in index.called(label) for service in index.services(key)}
+                services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
                 found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
             for address in index.devices:
                 found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]

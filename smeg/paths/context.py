@@ -14,7 +14,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.members import Members
 from smeg.model.slack import Slack
 from smeg.paths.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
@@ -38,7 +38,7 @@ class PathContext:
         self.silent: Mapping[NodeKey, m.Silence] = {}
         self.direct_works: frozenset[NodeKey] = frozenset()
         """Members to which a direct path works that was agreed on."""
-        self.stats: Mapping[bytes, Handshake] = {}
+        self.stats: Mapping[bytes, PeerStats] = {}
         """The state of each peer according to WireGuard, by the peer's key."""
         self.detours: Mapping[NodeKey, NodeKey] = {}
         """Peers whose tunnel does not answer → the peer that relays to them."""
@@ -64,9 +64,13 @@ class PathContext:
             case m.LivenessChanged():
                 self.dead, self._down, self.without_gossip = message.pruned, message.down, message.silent
             case m.TunnelsSeen():
-                self.silent, self.direct_works, self.udp_restored = message.silent, message.shaken, message.open_again
-                self.own_endpoints = message.places or self.own_endpoints
-                self.udp_blocked = message.alone
+                self.silent, self.direct_works, self.udp_restored = (
+                    message.silent,
+                    message.direct_works,
+                    message.udp_restored,
+                )
+                self.own_endpoints = message.own_endpoints or self.own_endpoints
+                self.udp_blocked = message.udp_blocked
             case m.HandshakesSeen():
                 self.stats = message.handshakes
             case m.PathsMeasured():
@@ -86,7 +90,7 @@ class PathContext:
         """Whether a member has begun to send by TCP, and WireGuard here sends to it the same way. The socket for it
         stays open for longer than that, so the socket alone does not show it."""
         port, member = self.tcp.served.get(key), self.members.get(key)
-        seen = self.stats.get(member.standing.wireguard) if port is not None and member is not None else None
+        seen = self.stats.get(member.certified.wireguard) if port is not None and member is not None else None
         return seen is not None and seen.endpoint == Endpoint(LOCALHOST, port or 0)
 
     def is_unreachable(self, key: NodeKey) -> bool:
@@ -155,7 +159,7 @@ class PathContext:
         """Whether to wait before passing on this message. That is so if this node is the first to pass it on, does not
         know yet where its author's packets come from, and should know soon."""
         author = self.members[message.author]
-        seen = self.stats.get(author.standing.wireguard)
+        seen = self.stats.get(author.certified.wireguard)
         if message.kind in NOT_ABOUT_PATHS or message.hops:
             return False
         if author.role is not Role.CLIENT:

@@ -69,7 +69,7 @@ class Paths:
         """Messages that wait until it is known where their authors' packets come from."""
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
         """The number of the last message in which one member asked another for a direct path."""
-        self._inherited: m.PathsLeft | None = None
+        self._inherited: m.PathsInherited | None = None
         self._deadline: float | None = None
         self._relays_until: float | None = None
         """Until when this node counts as the relay of other peers."""
@@ -102,13 +102,13 @@ class Paths:
             case m.PresharedApplied():
                 self._preshared.applied(message)
             case m.TunnelsUsed():
-                self._context.own_endpoints = message.places
+                self._context.own_endpoints = message.own_endpoints
                 return [path_message for key in sorted(message.members) for path_message in self._used(key, now)]
             case m.DeviceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
                 return self._answer(message, now)
-            case m.PathsLeft():
+            case m.PathsInherited():
                 self._inherited = message
                 self._resume(now)
             case m.Received(sender=sender) if sender is not None:
@@ -156,9 +156,9 @@ class Paths:
             self._direct.dialled(),
             relays=self._relays_until is not None,
             unfit=self._unfit.avoided(schedule),
-            also_at=self._detours.extra_endpoints(),
+            extra_endpoints=self._detours.extra_endpoints(),
             by_tcp=self._tcp.begun(),
-            narrow=self._tcp.small_packets_only(),
+            small_packets_only=self._tcp.small_packets_only(),
         )
         if report != self._reported or self._must_report:
             self._must_report = False
@@ -219,7 +219,7 @@ class Paths:
         between_peers = context.is_peer(message.author) and context.is_peer(message.to)
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []
-        seen = context.stats.get(author.standing.wireguard) if message.hops == 0 else None
+        seen = context.stats.get(author.certified.wireguard) if message.hops == 0 else None
         try:
             onward = message.forwarded(seen.endpoint if seen is not None else None)
         except RemoteError:

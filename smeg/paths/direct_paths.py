@@ -98,7 +98,7 @@ class DirectPaths:
         if own_relays is None and not context.has_no_relay:
             return []
         has_tunnel = own_relays is not None and (
-            own_relays.leads(key) if context.is_decrypted(key) else key in own_relays.all()
+            own_relays.carries_packets_of(key) if context.is_decrypted(key) else key in own_relays.all()
         )
         if has_tunnel or key in context.dead or len(self._paths) >= MAX_DIRECT_PATHS or now < self._pauses.until(key):
             return []
@@ -115,7 +115,7 @@ class DirectPaths:
         `members` is the new list."""
         for key in list(self._paths):
             before, after = self._context.members.get(key), members.get(key)
-            if before is not None and after is not None and before.standing.wireguard != after.standing.wireguard:
+            if before is not None and after is not None and before.certified.wireguard != after.certified.wireguard:
                 del self._paths[key]
 
     def end(self) -> list[Message]:

@@ -73,7 +73,7 @@ class EvictionChecks:
     def is_gone(self, number: int) -> bool:
         """Whether the evicted node is neither a member nor a peer of the interface any more, as far as this node
         knows."""
-        known = (member.standing.wireguard for member in self._context.members.values())
+        known = (member.certified.wireguard for member in self._context.members.values())
         return all(number_of(key) != number for key in chain(self.peers, known))
 
     def handle_request(self, message: PathMessage) -> list[Message]:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from smeg.errors import RemoteError
-from smeg.messages.paths import Lack
+from smeg.messages.paths import NoKeyReason
 from smeg.paths.key_agreement import NAME_BYTES, NO_KEY
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES
 
@@ -38,8 +38,8 @@ class Step(bytes, Enum):
 
 SIZES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
 """Bytes of data in a message. A member that does not agree on keys sends none."""
-STATES = (None, Lack.OFF, Lack.UNSUPPORTED)
-"""The values of `Words.lacks`. A message has the index of one of them."""
+STATES = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
+"""The values of `KeyMessage.refusal`. A message has the index of one of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class KeyMessage:
     """The name of a key."""
     reply_to: int = 0
     """The number of the message that this one answers. 0 for none."""
-    refusal: Lack | None = None
+    refusal: NoKeyReason | None = None
     """Why the author does not agree on keys. None if it does."""
     data: bytes = b""
 

@@ -32,7 +32,7 @@ from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.ml_kem import MlKem
 from smeg.paths.path_messages import Kind, PathMessage
-from smeg.paths.preshared_pairs import Pair, Question
+from smeg.paths.preshared_pairs import KeyRequest, Pair
 from smeg.paths.tunnels_in_use import TunnelsInUse
 from smeg.schedule import Schedule
 
@@ -55,7 +55,11 @@ MAX_PAIRS = 1000
 """tunnels whose key is agreed on."""
 RATE, AT_ONCE = 2.0, 32
 """requests per second, and requests at once. It takes about 3 KB to agree on a key."""
-REMOTE_REASONS = {None: None, m.Lack.OFF: m.Lack.OFF_THERE, m.Lack.UNSUPPORTED: m.Lack.UNSUPPORTED_THERE}
+REMOTE_REASONS = {
+    None: None,
+    m.NoKeyReason.OFF: m.NoKeyReason.OFF_THERE,
+    m.NoKeyReason.UNSUPPORTED: m.NoKeyReason.UNSUPPORTED_THERE,
+}
 
 
 class KeyNegotiator:
@@ -64,7 +68,7 @@ class KeyNegotiator:
         self._context = context
         self._entropy = entropy
         self._ml_kem = ml_kem
-        self._lacks = None if wanted else m.Lack.OFF
+        self._no_key_reason = None if wanted else m.NoKeyReason.OFF
         self._pairs: dict[NodeKey, Pair] = {}
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
@@ -100,13 +104,13 @@ class KeyNegotiator:
         found = {pair.wireguard: pair for pair in self._pairs.values()}
         new = {key for key in wireguard if key not in found}
         for key, member in self._context.members.table.items() if new else ():
-            if member.standing.wireguard in new and (pair := self._pair(key, now)) is not None:
+            if member.certified.wireguard in new and (pair := self._pair(key, now)) is not None:
                 found[pair.wireguard] = pair
         return [found[key] for key in wireguard if key in found]
 
     def _pair(self, key: NodeKey, now: float) -> Pair | None:
         """The pair with a member. None if there are too many pairs."""
-        wireguard = self._context.members[key].standing.wireguard
+        wireguard = self._context.members[key].certified.wireguard
         pair = self._pairs.get(key)
         if pair is not None and pair.wireguard == wireguard:
             return pair
@@ -121,17 +125,17 @@ class KeyNegotiator:
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
-        if own.standing.wireguard == self._wanted.own:
+        if own.certified.wireguard == self._wanted.own:
             return True
         # With another WireGuard key all tunnels are new.
         self._pairs.clear()
         for key, member in self._context.members.table.items() if self._inherited else ():
-            left = self._inherited.get(member.standing.wireguard)
+            left = self._inherited.get(member.certified.wireguard)
             if left is not None and (pair := self._pair(key, now)) is not None:
                 pair.use_key(left, now)
                 # The age of this key is unknown.
                 pair.since = None
-        self._inherited, self._wanted = {}, replace(self._wanted, own=own.standing.wireguard)
+        self._inherited, self._wanted = {}, replace(self._wanted, own=own.certified.wireguard)
         return True
 
     # The next steps.
@@ -148,7 +152,7 @@ class KeyNegotiator:
                 self._pair(key, now)
         for key, pair in list(self._pairs.items()):
             member = context.members.get(key)
-            if member is None or member.standing.wireguard != pair.wireguard or self._is_expired(key, pair, now):
+            if member is None or member.certified.wireguard != pair.wireguard or self._is_expired(key, pair, now):
                 del self._pairs[key]
         out = self._wanted_keys()
         for key, pair in sorted(self._pairs.items()):
@@ -164,43 +168,43 @@ class KeyNegotiator:
     def _is_expired(self, key: NodeKey, pair: Pair, now: float) -> bool:
         assert self._applied is not None
         last = max(pair.used_at, pair.received_at, pair.compared_at)
-        idle = pair.question is None and key not in self._context.silent and now >= last + FORGET_AFTER
+        idle = pair.pending is None and key not in self._context.silent and now >= last + FORGET_AFTER
         return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
 
     def _act_on(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
-        if pair.question is not None and now >= pair.question.until:
+        if pair.pending is not None and now >= pair.pending.until:
             pair.timed_out(now)
-        if pair.question is not None or now < pair.paused_until:
+        if pair.pending is not None or now < pair.paused_until:
             return []
         lost, leads = self._needs_comparison(key, pair, now), self._leads(key)
         if self._context.members[key].record.protocol < KEYS_SINCE:
-            pair.lacks, pair.unsure = m.Lack.OLDER, False
+            pair.no_key_reason, pair.unsure = m.NoKeyReason.OLDER, False
             if lost:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
                 pair.use_key(None, now)
             return []
-        if pair.lacks is m.Lack.OLDER:
-            pair.lacks = None
-        if self._lacks is not None and pair.key is not None:
+        if pair.no_key_reason is m.NoKeyReason.OLDER:
+            pair.no_key_reason = None
+        if self._no_key_reason is not None and pair.key is not None:
             pair.unsure, pair.proposed = True, None
         elif lost or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
             pair.unsure, pair.proposed = True, pair.new or pair.key
-        used = now < pair.used_at + USED_FOR and now >= pair.offers_at and self._lacks is None
+        used = now < pair.used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
         if not leads:
             lonely = used and pair.key is None and now >= pair.begun_at + ASK_FOR_OFFER_AFTER
-            body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._lacks)
+            body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if pair.unsure or lonely else []
         if pair.unsure:
             # This end's interface has to have the key before the other end is told to rely on it.
-            body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._lacks)
+            body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
         due = pair.since is None or now >= pair.since + RENEW_AFTER
         return self._offer(key, pair, now) if used and due and pair.new is None else []
 
     def _deadline(self, pair: Pair) -> float | None:
         """When an answer is due, or another request."""
-        if pair.question is not None:
-            return pair.question.until
+        if pair.pending is not None:
+            return pair.pending.until
         return pair.paused_until if pair.unsure and self._is_applied() else None
 
     def _leads(self, key: NodeKey) -> bool:
@@ -233,7 +237,7 @@ class KeyNegotiator:
             pair.paused_until = now + 1.0
             return []
         message = self._context.new_message(Kind.KEY, key, pack(body))
-        pair.question = Question(body.step, message.number, now + ANSWER + pair.pause, seed)
+        pair.pending = KeyRequest(body.step, message.number, now + ANSWER + pair.pause, seed)
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
@@ -248,12 +252,12 @@ class KeyNegotiator:
     def _failed(self, pair: Pair, error: LocalError, now: float) -> None:
         """ML-KEM gave no answer."""
         if error.problem.code == "no-ml-kem":
-            self._lacks = m.Lack.UNSUPPORTED
+            self._no_key_reason = m.NoKeyReason.UNSUPPORTED
         else:
             pair.timed_out(now)
 
     def _ends(self, asker: NodeKey, answerer: NodeKey) -> Ends:
-        one, two = ((key, self._context.members[key].standing.wireguard) for key in (asker, answerer))
+        one, two = ((key, self._context.members[key].certified.wireguard) for key in (asker, answerer))
         return Ends(self._context.mesh, one, two)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
@@ -262,17 +266,17 @@ class KeyNegotiator:
         pair = self._pair(message.author, now) if self._is_ready(now) else None
         if pair is None:
             return []
-        question = pair.question if pair.question is not None and pair.question.number == body.reply_to else None
+        question = pair.pending if pair.pending is not None and pair.pending.number == body.reply_to else None
         if question is None and message.number <= pair.last_number:
             return []
         pair.last_number, pair.received_at = max(pair.last_number, message.number), now
-        pair.lacks = REMOTE_REASONS[body.refusal]
+        pair.no_key_reason = REMOTE_REASONS[body.refusal]
         match body.step, self._leads(message.author):
             case Step.OFFER, False:
                 return self._accept(pair, message, body, sender, now)
             case Step.TAKE, False:
                 self._plan_handshake(pair, message.author, body.key not in (name_of(pair.key), name_of(pair.new)))
-                pair.use_key(pair.known(body.key) if self._lacks is None else None, now)
+                pair.use_key(pair.known(body.key) if self._no_key_reason is None else None, now)
                 pair.agreed(now)
                 pair.pending_reply = message.number, sender
                 if pair.key is None:
@@ -287,7 +291,7 @@ class KeyNegotiator:
             case Step.ASK, True:
                 pair.differs = body.key != name_of(pair.key)
                 pair.use_key(pair.known(body.key), now)
-                pair.question, pair.unsure, pair.proposed, pair.used_at = None, True, pair.key, now
+                pair.pending, pair.unsure, pair.proposed, pair.used_at = None, True, pair.key, now
                 pair.reset_pause()
         return []
 
@@ -298,16 +302,16 @@ class KeyNegotiator:
     def _accept(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> list[Message]:
         """The answer to an offer. There is none if this node may be able to answer later, because the other end asks
         again."""
-        pair.question = None
+        pair.pending = None
         ciphertext = b""
-        if self._lacks is None:
+        if self._no_key_reason is None:
             try:
                 ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
             except LocalError as error:
                 self._failed(pair, error, now)
-                if self._lacks is None:
+                if self._no_key_reason is None:
                     return []
-        content = KeyMessage(Step.ACCEPT, name_of(pair.new), message.number, self._lacks, ciphertext)
+        content = KeyMessage(Step.ACCEPT, name_of(pair.new), message.number, self._no_key_reason, ciphertext)
         return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
 
     def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
@@ -321,7 +325,7 @@ class KeyNegotiator:
             self._failed(pair, error, now)
             return
         if name_of(key) == body.key:
-            pair.question, pair.new = None, key
+            pair.pending, pair.new = None, key
         else:
             # One of the two does not know yet that the other has a new WireGuard key.
             pair.timed_out(now)
@@ -333,11 +337,11 @@ class KeyNegotiator:
         out: list[Message] = []
         if pair.pending_reply is not None:
             (number, sender), pair.pending_reply = pair.pending_reply, None
-            content = KeyMessage(Step.HAS, name_of(pair.key), number, self._lacks)
+            content = KeyMessage(Step.HAS, name_of(pair.key), number, self._no_key_reason)
             out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
         if pair.needs_handshake:
             pair.needs_handshake = False
-            out.append(m.ShakeHands(self._context.mesh, pair.wireguard))
+            out.append(m.RestartTunnel(self._context.mesh, pair.wireguard))
         return out
 
     # Messages to other actors.
@@ -354,9 +358,9 @@ class KeyNegotiator:
         tunnels = {
             key: pair.status(self._last_handshake(pair))
             for key, pair in self._pairs.items()
-            if pair.key is not None or pair.lacks is not None
+            if pair.key is not None or pair.no_key_reason is not None
         }
-        if (tunnels, self._lacks) == (self._reported.tunnels, self._reported.lacks):
+        if (tunnels, self._no_key_reason) == (self._reported.tunnels, self._reported.no_key_reason):
             return []
-        self._reported = m.PresharedKeys(self._context.mesh, self._reported.version + 1, tunnels, self._lacks)
+        self._reported = m.PresharedKeys(self._context.mesh, self._reported.version + 1, tunnels, self._no_key_reason)
         return [self._reported]

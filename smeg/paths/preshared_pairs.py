@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import inf
 
 from smeg.documents.keys import NodeKey, Secret
-from smeg.messages.paths import Lack, PresharedKey
+from smeg.messages.paths import NoKeyReason, PresharedKey
 from smeg.paths.key_agreement import NO_KEY, name_of
 from smeg.paths.key_messages import Step
 
@@ -18,7 +18,7 @@ REFUSED = 3600.0
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class KeyRequest:
     """A message that waits for its answer."""
 
     step: Step
@@ -42,9 +42,9 @@ class Pair:
     """When the two agreed on `key`. None if there is no key, or if an earlier daemon agreed on it."""
     always_since: float | None = None
     """Since when there has been a key without interruption."""
-    lacks: Lack | None = None
+    no_key_reason: NoKeyReason | None = None
 
-    question: Question | None = None
+    pending: KeyRequest | None = None
     unsure: bool = False
     """Whether the other end may have another key. If this node leads, the other end has to take the key `proposed`."""
     proposed: Secret | None = None
@@ -81,16 +81,16 @@ class Pair:
         return next((key for key in (self.key, self.new) if name != NO_KEY and name_of(key) == name), None)
 
     def timed_out(self, now: float) -> None:
-        self.question, self.paused_until = None, now + self.pause
+        self.pending, self.paused_until = None, now + self.pause
         self.pause = min(GROWS * self.pause, LONGEST_PAUSE)
 
     def refused(self, now: float) -> None:
         """The other end has no key to give."""
-        self.question, self.offers_at = None, now + REFUSED
+        self.pending, self.offers_at = None, now + REFUSED
 
     def agreed(self, now: float) -> None:
         """Both ends have the same key."""
-        self.question, self.unsure, self.proposed, self.differs = None, False, None, False
+        self.pending, self.unsure, self.proposed, self.differs = None, False, None, False
         self.compared_at = now
         self.reset_pause()
 
@@ -101,6 +101,6 @@ class Pair:
     def status(self, shaken_at: float | None) -> PresharedKey:
         """The state as other actors get it. `shaken_at` is the time of the last handshake."""
         if self.key is None:
-            return PresharedKey(lacks=self.lacks)
+            return PresharedKey(no_key_reason=self.no_key_reason)
         used = shaken_at is not None and self.always_since is not None and shaken_at >= self.always_since
         return PresharedKey(self.since, used)

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from smeg.device.trials import has_session
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 
 WINDOW = 60.0
 """Seconds after which counting starts again."""
@@ -16,11 +16,11 @@ ENOUGH = 1000
 
 class TunnelsInUse:
     def __init__(self) -> None:
-        self._counted: Mapping[bytes, Handshake] | None = None
+        self._counted: Mapping[bytes, PeerStats] | None = None
         """The counters at the beginning of the present window."""
         self._since = 0.0
 
-    def update(self, stats: Mapping[bytes, Handshake], now: float) -> list[bytes]:
+    def update(self, stats: Mapping[bytes, PeerStats], now: float) -> list[bytes]:
         """The WireGuard keys of the tunnels that are in use. Packets from before the first call do not count."""
         counted = self._counted if self._counted is not None else stats
         if self._counted is None or now - self._since >= WINDOW:
@@ -29,6 +29,6 @@ class TunnelsInUse:
         return [key for key, tunnel in alive.items() if _moved(tunnel, counted.get(key)) >= ENOUGH]
 
 
-def _moved(tunnel: Handshake, before: Handshake | None) -> int:
+def _moved(tunnel: PeerStats, before: PeerStats | None) -> int:
     """Bytes."""
     return tunnel.received + tunnel.sent - (before.received + before.sent if before is not None else 0)

@@ -12,7 +12,7 @@ from weakref import WeakValueDictionary
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, NodeCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Record, Standing
+from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
@@ -26,21 +26,21 @@ class _Proof:
 
     def __init__(self, mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> None:
         self.chain = Chain(mesh, verifier)
-        self.standings: dict[NodeKey, Standing] = {}
+        self.standings: dict[NodeKey, CertifiedNode] = {}
         for key, certificate in advertised.items():
             if isinstance(certificate, Countersignature | NodeCertificate):
                 self._establish(key, advertised)
 
     def _establish(self, key: bytes, advertised: Mapping[bytes, Certificate]) -> None:
         try:
-            standing = self.chain.establish(key, advertised)
+            certified = self.chain.establish(key, advertised)
         except RemoteError:
             # This certificate alone proves nothing, or an issuer is missing. The other certificates may still prove
             # something.
             return
-        known = self.standings.get(standing.node)
-        if known is None or known.expires < standing.expires:
-            self.standings[standing.node] = standing
+        known = self.standings.get(certified.node)
+        if known is None or known.expires < certified.expires:
+            self.standings[certified.node] = certified
 
 
 _proofs: WeakValueDictionary[tuple[str, frozenset[bytes]], _Proof] = WeakValueDictionary()
@@ -59,19 +59,21 @@ class ForeignMembers:
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
         """The permissions of a node in a mesh; None if no certificate proves that it is a member at this time."""
         proof = self._proofs.get(mesh)
-        standing = proof.standings.get(node) if proof is not None else None
-        return standing.grant if standing is not None and standing.expires > wall else None
+        certified = proof.standings.get(node) if proof is not None else None
+        return certified.grant if certified is not None and certified.expires > wall else None
 
     def certificates(self, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates that prove the membership of a node, issuers first."""
         proof = self._proofs.get(mesh)
-        standing = proof.standings.get(node) if proof is not None else None
-        return tuple(proof.chain.ancestry([standing.credential])) if proof is not None and standing is not None else ()
+        certified = proof.standings.get(node) if proof is not None else None
+        return (
+            tuple(proof.chain.ancestry([certified.credential])) if proof is not None and certified is not None else ()
+        )
 
     def next_expiry(self, wall: int) -> int | None:
         """When the next certificate expires after `wall`, in seconds since 1970."""
-        standings = (standing for proof in self._proofs.values() for standing in proof.standings.values())
-        return min((standing.expires for standing in standings if standing.expires > wall), default=None)
+        standings = (certified for proof in self._proofs.values() for certified in proof.standings.values())
+        return min((certified.expires for certified in standings if certified.expires > wall), default=None)
 
 
 def _prove(mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:

@@ -84,7 +84,7 @@ class MeshIpv4:
         shared = shares.shares(members, annexes)
         if self.shares:
             shared[self._own] = self.shares
-        grant = members.table[self._own].standing.grant
+        grant = members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
         self.shares = shares.with_ranges(allowed, shares.holders(shared))

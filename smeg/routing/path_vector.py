@@ -59,7 +59,7 @@ class Taken:
 class Side:
     """One of this node's own meshes."""
 
-    place: int
+    position: int
     """This node's place in the mesh."""
     bridged: bool
     """Whether this node advertises the mesh to its other bridged meshes, and those to the mesh."""
@@ -101,8 +101,8 @@ class PathVector:
         side = self._sides.get(mesh)
         if side is None:
             self._sides[mesh] = Side(place, bridged)
-        elif (side.place, side.bridged) != (place, bridged):
-            side.place, side.bridged = place, bridged
+        elif (side.position, side.bridged) != (place, bridged):
+            side.position, side.bridged = place, bridged
         else:
             return
         self._update_overlays()
@@ -267,7 +267,7 @@ class PathVector:
         first, ties = path.hops[0], sum(tie(hop.node) for hop in path.hops)
         ends = links(first.mesh, first.near) if first.mesh else NO_LINKS
         beyond = sum(links(hop.mesh, before.far)[hop.near] for before, hop in pairwise(path.hops))
-        beyond += links(taken.mesh, path.hops[-1].far)[self._sides[taken.mesh].place]
+        beyond += links(taken.mesh, path.hops[-1].far)[self._sides[taken.mesh].position]
         # The weight of a node with the prefix behind itself does not count, because the other end does not know it.
         beyond += sum(heft(hop.weight) for hop in path.hops if hop.mesh)
         return [(end + beyond if path.mask >> part & 1 else inf, ties) for part, end in enumerate(ends)]
@@ -291,7 +291,7 @@ class PathVector:
         """This node's own advertisement for a prefix in one of its meshes."""
         side = self._sides[mesh]
         if prefix in self._behind:
-            return Advertisement(prefix, (MeshPath((Hop("", self._own, 0, side.place, self._weight),)),))
+            return Advertisement(prefix, (MeshPath((Hop("", self._own, 0, side.position, self._weight),)),))
         if not side.bridged:
             return None
         towards = self._overlays.get(prefix)
@@ -305,4 +305,4 @@ class PathVector:
         return Advertisement(prefix, paths) if paths else None
 
     def _hop(self, towards: str, into: Side, mask: int) -> Hop:
-        return Hop(towards, self._own, self._sides[towards].place, into.place, self._weight, mask)
+        return Hop(towards, self._own, self._sides[towards].position, into.position, self._weight, mask)

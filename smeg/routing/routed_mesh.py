@@ -76,7 +76,7 @@ class RoutedMesh:
     def grant(self, node: NodeKey) -> Grant | None:
         """The permissions of a member in this mesh."""
         member = self.received.members.get(node)
-        return member.standing.grant if member is not None else None
+        return member.certified.grant if member is not None else None
 
     def update_statics(self, wall: int) -> None:
         """Update the routes to devices without a daemon, which are listed in annexes."""

@@ -18,7 +18,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member, Standing
+from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.load_sharing import DEFAULT
@@ -57,7 +57,7 @@ class Speaker:
         self._node = node
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
-        self._checked: tuple[Standing, frozenset[IPv6Network], int] | None = None
+        self._checked: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
         """The member's standing, the own meshes and the time (seconds since 1970) at the last check."""
         self._certificates: tuple[bytes, ...] = ()
         self._read: dict[str, _Read] = {}
@@ -94,29 +94,29 @@ class Speaker:
         fresh = annexes is not self._annexes
         if fresh and not self._allowance.holds(now):
             self.check_at, fresh = now + self._allowance.wait(), False
-        if not fresh and self._is_current(member.standing, overlays, wall):
+        if not fresh and self._is_current(member.certified, overlays, wall):
             return None
         changed = set[str]()
         if fresh:
             cost, changed = self._read_changes(annexes)
             self._allowance.spend(now, cost)
-        if self._is_current(member.standing, overlays, wall):
+        if self._is_current(member.certified, overlays, wall):
             # The valid advertisements are still valid. Only the rejected ones have to be checked again.
             changed |= self._refused.keys()
         else:
             changed |= self._read.keys()
-        self._checked = member.standing, overlays, wall
+        self._checked = member.certified, overlays, wall
         self.until = self.foreign_proofs.next_expiry(wall)
         return self._validate(changed, member, overlays, own_grant, wall)
 
-    def _is_current(self, standing: Standing, overlays: frozenset[IPv6Network], wall: int) -> bool:
+    def _is_current(self, certified: CertifiedNode, overlays: frozenset[IPv6Network], wall: int) -> bool:
         """Whether the results of the last check still hold."""
         if self._checked is None:
             return False
         then, known, at = self._checked
         # If the clock is set back, certificates become valid again.
         expired = wall < at or (self.until is not None and wall >= self.until)
-        return then is standing and known == overlays and not expired
+        return then is certified and known == overlays and not expired
 
     def _read_changes(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
         """Read the annexes that are new. Returns the cost in bytes, and the labels whose annexes have changed."""

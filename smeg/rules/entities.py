@@ -106,7 +106,7 @@ def _exits(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
 
 def _addresses(mesh: str, member: Member, wall: int) -> Iterable[IPv6Network]:
     yield IPv6Network(member.address)
-    former = member.standing.former
+    former = member.certified.former
     if former is not None and former.until > wall:
         yield IPv6Network(overlay_address(mesh, former.wireguard))
 
@@ -122,7 +122,7 @@ def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Map
     through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, found in shared.items():
         for share in found:
-            part = range_of(mesh, share) if ranges.get(share.range) == share.place else None
+            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
             through.setdefault((share.site, networks), set()).add(node)
     for node in annexes.keys() & members.keys():

@@ -96,12 +96,12 @@ class Reading(YamlReader):
         if root is not None:
             self.rules = self._file(root)
         elif not self.mistakes:
-            self.wrong(1, "file", "is empty", "a list of rules under `allow:`")
+            self.add_mistake(1, "file", "is empty", "a list of rules under `allow:`")
 
     def _file(self, root: MappingNode) -> Rules:
         entries = self._known(root, "file", ("groups", "allow", "tests"))
         if "allow" not in entries:
-            self.wrong(1, "allow", "is missing", "a list of rules; `allow: []` blocks everything")
+            self.add_mistake(1, "allow", "is missing", "a list of rules; `allow: []` blocks everything")
         groups = dict(self._groups(entries))
         allow = tuple(rule for node in self._list(entries, "allow") for rule in self._rule(node))
         tests = tuple(test for node in self._list(entries, "tests") for test in self._test(node))
@@ -118,13 +118,13 @@ class Reading(YamlReader):
             try:
                 group = label(name)
             except ValueError as error:
-                self.wrong(line, f"groups.{plain(name)}", str(error), "letters, digits and -")
+                self.add_mistake(line, f"groups.{plain(name)}", str(error), "letters, digits and -")
                 continue
             if group in (ALL, INTERNET):
-                self.wrong(line, f"groups.{group}", "has a meaning of its own", "another name")
+                self.add_mistake(line, f"groups.{group}", "has a meaning of its own", "another name")
             yield group, self._names(node, f"groups.{group}")
         if len(found) > MAX_GROUPS:
-            self.wrong(entries["groups"][0], "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
+            self.add_mistake(entries["groups"][0], "groups", f"has {len(found)} groups", f"at most {MAX_GROUPS}")
 
     def _rule(self, node: Node) -> Iterator[Rule]:
         """Yields nothing if anything is wrong. Without the part that is wrong, the rule would allow more."""
@@ -132,13 +132,17 @@ class Reading(YamlReader):
         entries = self._known(node, "allow", _RULE_KEYS)
         line = line_of(node)
         if not entries:
-            self.wrong(line, "allow", "has a rule without a field", "from, to or ports; `from: all` allows everything")
+            self.add_mistake(
+                line, "allow", "has a rule without a field", "from, to or ports; `from: all` allows everything"
+            )
         sources = self._names(entries["from"][1], "from") if "from" in entries else (ALL,)
         destinations = self._names(entries["to"][1], "to") if "to" in entries else (ALL, INTERNET)
         if any(name.startswith("mesh:") for name in destinations):
-            self.wrong(line, "to", "is another mesh", "a rule with `from: mesh:NAME` in the rules of that mesh")
+            self.add_mistake(line, "to", "is another mesh", "a rule with `from: mesh:NAME` in the rules of that mesh")
         if INTERNET in sources:
-            self.wrong(line, "from", "is internet, and nobody there reaches a mesh", "members, groups or networks")
+            self.add_mistake(
+                line, "from", "is internet, and nobody there reaches a mesh", "members, groups or networks"
+            )
         services = EVERYTHING
         if "ports" in entries:
             services = united(self._services(entries["ports"][1]))
@@ -152,7 +156,7 @@ class Reading(YamlReader):
         line = line_of(node)
         missing = [name for name in ("from", "to", "reach") if name not in entries]
         if missing and entries:
-            self.wrong(
+            self.add_mistake(
                 line, "tests", f"has a test without {missing[0]}", "{from: ada, to: web-1, port: 22, reach: yes}"
             )
         ends = [name for key in ("from", "to") for name in self._one(entries, key, _NAMES, self._name(line))]
@@ -170,7 +174,7 @@ class Reading(YamlReader):
         def visit(name: str, above: tuple[str, ...]) -> None:
             if name in above or len(above) > MAX_DEPTH:
                 what = "contains itself" if name in above else f"is inside {len(above)} other groups"
-                self.wrong(self._lines[name], f"groups.{name}", what, "groups that end in members")
+                self.add_mistake(self._lines[name], f"groups.{name}", what, "groups that end in members")
                 groups[name] = ()
             elif name in groups and name not in done:
                 for inner in groups[name]:
@@ -190,7 +194,7 @@ class Reading(YamlReader):
             expected = f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(keys)}"
             if name == "deny":
                 expected = "only `allow`, because everything else is refused"
-            self.wrong(entries.pop(name)[0], where, f"has the unknown key {plain(name)}", expected)
+            self.add_mistake(entries.pop(name)[0], where, f"has the unknown key {plain(name)}", expected)
         return entries
 
     def _list(self, entries: Entries, name: str) -> list[Node]:
@@ -198,17 +202,17 @@ class Reading(YamlReader):
             return []
         line, node = entries[name]
         if not isinstance(node, SequenceNode):
-            self.wrong(line, name, "is no list", "a `-` before each entry")
+            self.add_mistake(line, name, "is no list", "a `-` before each entry")
             return []
         if len(node.value) > MAX_RULES:
-            self.wrong(line, name, f"has {len(node.value)} entries", f"at most {MAX_RULES}")
+            self.add_mistake(line, name, f"has {len(node.value)} entries", f"at most {MAX_RULES}")
         return list(node.value[:MAX_RULES])
 
     def _services(self, node: Node) -> Iterator[Service]:
         """The services in a list, or a single one."""
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
-            self.wrong(line_of(node), "ports", "is an empty list", _PORTS)
+            self.add_mistake(line_of(node), "ports", "is an empty list", _PORTS)
         for one in nodes:
             for found in self._value(one, "ports", _PORTS, lambda text: read_service(text or "")):
                 assert isinstance(found, tuple)
@@ -218,7 +222,7 @@ class Reading(YamlReader):
         """The names in a list, or a single name."""
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
-            self.wrong(line_of(node), where, "is an empty list", _NAMES)
+            self.add_mistake(line_of(node), where, "is an empty list", _NAMES)
         found = (name for one in nodes for name in self._value(one, where, _NAMES, self._name(line_of(one))))
         return tuple(dict.fromkeys(map(str, found)))
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cache
 from ipaddress import IPv6Address
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor, DeviceSettings
 from actors.runtime import Runtime
@@ -62,8 +62,8 @@ def members(count: int, place: Endpoint = HERE) -> Members:
     for number in range(count - len(table)):
         # These members have no signed documents, because the Device actor does not check any.
         key = NodeKey(number.to_bytes(32, "big"))
-        standing = replace(pattern.standing, wireguard=key)
-        table[key] = replace(pattern, key=key, standing=standing, address=IPv6Address(2**125 + number))
+        standing = replace(pattern.certified, wireguard=key)
+        table[key] = replace(pattern, key=key, certified=standing, address=IPv6Address(2**125 + number))
     return Members.of(table)
 
 
@@ -118,7 +118,7 @@ class Names(LiteralUnderlay):
 class Hearer(Actor):
     """Receives everything that the Device actor sends, in place of the real recipients."""
 
-    role = Role.CONTROL
+    role = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
@@ -153,7 +153,7 @@ class Bench:
         actor = DeviceActor(host, HOME.id, OWN.key, spec, settings, self._open, self.names)
         self._address = actor.address
         for each in (hearer, actor):
-            host.start(each).tell(Directory(1, {(Role.CONTROL, ""): hearer.address}))
+            host.start(each).tell(Directory(1, {(ActorKind.CONTROL, ""): hearer.address}))
         self.say(place)
         self.runtime.run(runs)
         self.warned = warnings(self)
@@ -173,8 +173,8 @@ class Bench:
         found = members(self.count, place)
         if self.client:
             own = found[OWN.key]
-            grant = replace(own.standing.grant, role=NodeRole.CLIENT)
-            found = found.change({OWN.key: replace(own, standing=replace(own.standing, grant=grant))})
+            grant = replace(own.certified.grant, role=NodeRole.CLIENT)
+            found = found.change({OWN.key: replace(own, certified=replace(own.certified, grant=grant))})
         self.hear(m.MembersChanged(HOME.id, 1, found))
 
     def hear(self, message: Message) -> None:

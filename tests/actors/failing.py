@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
@@ -73,7 +73,7 @@ def actors(host: Host) -> dict[str, Actor]:
     return named
 
 
-def actor_of(host: Host, role: Role, mesh: str = "") -> Actor:
+def actor_of(host: Host, role: ActorKind, mesh: str = "") -> Actor:
     full = host.dashboard.find(mesh).id if mesh else ""
     return actors(host)[f"{role.value}@{full}" if full else role.value]
 
@@ -101,7 +101,7 @@ def codes(host: Host) -> set[str]:
     return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
 
 
-def row_of(host: Host, role: Role, mesh: str = "") -> dict[str, Any]:
+def row_of(host: Host, role: ActorKind, mesh: str = "") -> dict[str, Any]:
     name = f"{role.value}@{host.dashboard.find(mesh).id[:8]}" if mesh else role.value
     (row,) = (row for row in host.dashboard.status(None, 0.0)["actors"] if row["name"] == name)
     return dict(row)

@@ -93,8 +93,8 @@ def test_while_nothing_happens_it_only_looks_twice_a_minute() -> None:
 def with_a_client(count: int) -> Members:
     table = dict(members(count).items())
     last = table[max(table)]
-    grant = replace(last.standing.grant, role=NodeRole.CLIENT)
-    return Members.of({**table, last.key: replace(last, standing=replace(last.standing, grant=grant))})
+    grant = replace(last.certified.grant, role=NodeRole.CLIENT)
+    return Members.of({**table, last.key: replace(last, certified=replace(last.certified, grant=grant))})
 
 
 def test_nothing_is_turned_on_while_nobody_relies_on_it() -> None:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from random import Random
 
-from actors.device_relay import READ_SOON, SharedPort
+from actors.device_port import READ_SOON, SharedPort
 from smeg.device.path_probes import PathProbes
 from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from tests.device.test_relaying import ALICE, BOB, KEYS, ONE, PLACES, RELAY, TWO, A, B, answer, call, data
 
 MOVED = Endpoint("198.51.100.9", 1024)
@@ -62,8 +62,8 @@ class Bench:
         assert self.passed(0.0, (A, call(BOB)), (B, answer(TWO, ONE))) == [B, A]
         assert self.port.sessions == {ONE, TWO}
 
-    def _tunnels(self) -> dict[bytes, Handshake]:
-        return {key: Handshake(place, 1.0, 0, 0) for key, place in self.places.items()}
+    def _tunnels(self) -> dict[bytes, PeerStats]:
+        return {key: PeerStats(place, 1.0, 0, 0) for key, place in self.places.items()}
 
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
         """The endpoints to which these packets were sent on."""

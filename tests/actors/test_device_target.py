@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from ipaddress import IPv6Network
 
-from actors.device_target import Target
+from actors.device_planner import InterfacePlanner
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
 from smeg.device.desired_state import View
@@ -13,7 +13,7 @@ from smeg.device.trials import Trial
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.members import Members
 from tests.builders import WALL, Desk, MadeMesh, grant
 
@@ -22,19 +22,19 @@ OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
 DEAD, ALIVE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 
 
-def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> Target:
+def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
     desk = Desk(HOME.id)
     for node in (OWN, OTHER):
         desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
     behind: tuple[IPv6Network, ...] = ()
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25, behind=behind)
-    made = Target(view, LiteralUnderlay(), lambda: WALL, worked)
+    made = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
     made.update(m.LinksMade(HOME.id, 1, gossip))
     made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(desk.members.items()))))
     return made
 
 
-def chosen(made: Target) -> Endpoint | None:
+def chosen(made: InterfacePlanner) -> Endpoint | None:
     state = made.state(0.0)
     assert state is not None
     return state.peers[OTHER.wireguard_key].endpoint
@@ -45,7 +45,7 @@ def test_an_endpoint_found_by_a_trial_is_tried_first_after_a_reboot() -> None:
     assert chosen(before) == DEAD
     trial = Trial(0.0, 0.0, tried={DEAD: 0.0})
     assert before.try_next({OTHER.wireguard_key: trial}, 1.0) == [OTHER.wireguard_key]
-    seen = {OTHER.wireguard_key: Handshake(ALIVE, 0.1, 92, 180)}
+    seen = {OTHER.wireguard_key: PeerStats(ALIVE, 0.1, 92, 180)}
     worked = before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 1.1)
     assert worked == (ALIVE,)
     assert before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 2.1) == ()
@@ -64,7 +64,7 @@ def test_a_port_of_this_host_that_stands_for_tcp_is_no_endpoint_of_the_member() 
 def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None:
     made, found = target(), Endpoint("192.0.2.9", 51820)
     assert chosen(made) == DEAD
-    curve = made.view.members[OTHER.key].standing.curve
+    curve = made.view.members[OTHER.key].certified.curve
     assert made.update(m.MembersFoundAt(HOME.id, 1, {curve: found}))
     assert chosen(made) == found
     # If the member does not answer there, all its other endpoints are tried.
@@ -80,7 +80,7 @@ def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients()
     desk = Desk(HOME.id)
     for node in (own, client, OTHER):
         desk.take(node.documents())
-    made = Target(
+    made = InterfacePlanner(
         View(HOME.id, own.key, desk.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
     made.update(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable
 
 import pytest
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
-from actors.endings import STAGES
 from actors.node import OPTIONAL
+from actors.stop_order import STAGES
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import Console
@@ -89,10 +89,15 @@ def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
 
 def test_a_receiver_is_stopped_after_its_senders() -> None:
     order = [role for roles, _ in STAGES for role in roles]
-    assert order[0] is Role.CONTROL, "nobody asks for anything any more"
-    assert order.index(Role.MESH) < order.index(Role.MEMBERSHIP) < order.index(Role.DEVICE) < order.index(Role.GOSSIP)
-    assert order[-1] is Role.STORE, "what the others still say is written"
-    assert sorted(order) == sorted(role for role in Role if role is not Role.NODE)
+    assert order[0] is ActorKind.CONTROL, "nobody asks for anything any more"
+    assert (
+        order.index(ActorKind.MESH)
+        < order.index(ActorKind.MEMBERSHIP)
+        < order.index(ActorKind.DEVICE)
+        < order.index(ActorKind.GOSSIP)
+    )
+    assert order[-1] is ActorKind.STORE, "what the others still say is written"
+    assert sorted(order) == sorted(role for role in ActorKind if role is not ActorKind.NODE)
 
 
 def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
@@ -111,7 +116,7 @@ def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
 
 @pytest.mark.parametrize(("roles", "limit"), STAGES)
 def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
-    world: World, roles: tuple[Role, ...], limit: float
+    world: World, roles: tuple[ActorKind, ...], limit: float
 ) -> None:
     host = world.hosts[1]
     for role in roles:
@@ -134,8 +139,8 @@ def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -
     assert world.runtime.time - began == pytest.approx(sum(limit for _, limit in STAGES), abs=0.5)
 
 
-@pytest.mark.parametrize("role", [*OF_A_MESH, Role.GOSSIP, Role.STORE])
-def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, role: Role) -> None:
+@pytest.mark.parametrize("role", [*OF_A_MESH, ActorKind.GOSSIP, ActorKind.STORE])
+def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(world: World, role: ActorKind) -> None:
     host = world.hosts[1]
     broken = actor_of(host, role, "one" if role in OF_A_MESH else "")
     host.shut_down()
@@ -152,10 +157,10 @@ def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(wor
 def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: World, seconds: float) -> None:
     host = world.hosts[1]
     for _ in range(3):
-        fail(actor_of(host, Role.DEVICE, "one"))
+        fail(actor_of(host, ActorKind.DEVICE, "one"))
         assert world.run(1.0, lambda: not whole(host, "one"))
         assert world.run(9.0, lambda: whole(host, "one"))
-    fail(actor_of(host, Role.DEVICE, "one"))
+    fail(actor_of(host, ActorKind.DEVICE, "one"))
     world.run(seconds)
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
     host.shut_down()

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.node import Node
 from actors.supervision import DAY, STOP_TIMEOUT, Supervisor
 from actors.wiring import OF_A_MESH
@@ -37,13 +37,13 @@ def world() -> World:
 
 
 def peers_of_device(host: Host, mesh: str) -> int:
-    interface = vars(actor_of(host, Role.DEVICE, mesh))["_interface"]
+    interface = vars(actor_of(host, ActorKind.DEVICE, mesh))["_interface"]
     return len(interface.backend.read().peers)
 
 
 @pytest.mark.parametrize("role", OF_A_MESH)
 def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is_touched(
-    world: World, role: Role
+    world: World, role: ActorKind
 ) -> None:
     host = world.hosts[1]
     before = actors(host)
@@ -78,7 +78,7 @@ def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is
 
 def test_the_mesh_of_the_founder_invites_again_after_a_restart(world: World) -> None:
     host = world.hosts[0]
-    fail(actor_of(host, Role.MESH, "one"))
+    fail(actor_of(host, ActorKind.MESH, "one"))
     assert world.run(10.0, lambda: not whole(host, "one"))
     with pytest.raises(LocalError) as refused:
         host.ask("invite", mesh="one")
@@ -91,7 +91,7 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     host = world.hosts[1]
     waits: list[float] = []
     for _ in range(6):
-        fail(actor_of(host, Role.HEARTBEAT, "one"))
+        fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
         assert world.run(1.0, lambda: not whole(host, "one"))
         began = world.runtime.time
         assert world.run(60.0, lambda: whole(host, "one"))
@@ -100,10 +100,10 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     assert waits[0] < 1.0
     assert waits[-1] > 8.0
     world.run(120.0)
-    fail(actor_of(host, Role.HEARTBEAT, "one"))
+    fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
     assert world.run(1.0, lambda: not whole(host, "one"))
     assert world.run(1.0, lambda: whole(host, "one")), "a long time without a failure is forgiven"
-    assert row_of(host, Role.HEARTBEAT, "one")["restarts"] == 7
+    assert row_of(host, ActorKind.HEARTBEAT, "one")["restarts"] == 7
 
 
 def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) -> None:
@@ -120,9 +120,9 @@ def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) ->
 
 def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_mesh(world: World) -> None:
     host = world.hosts[1]
-    stuck = actor_of(host, Role.MEMBERSHIP, "one")
+    stuck = actor_of(host, ActorKind.MEMBERSHIP, "one")
     stuck.supervisor = None
-    fail(actor_of(host, Role.HEARTBEAT, "one"))
+    fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
     assert world.run(STOP_TIMEOUT + 5.0, lambda: whole(host, "one")), "one that never says it ended is given up"
     fresh = actors(host)
     world.run(20.0)
@@ -140,7 +140,7 @@ def test_a_mesh_that_is_loaded_twice_is_started_once(world: World) -> None:
 
 def test_the_others_do_not_see_a_member_restart_its_actors(world: World) -> None:
     """The member's answers are missing for less than three epochs, so nobody prunes it."""
-    fail(actor_of(world.hosts[1], Role.HEARTBEAT, "one"))
+    fail(actor_of(world.hosts[1], ActorKind.HEARTBEAT, "one"))
     for _ in range(100):
         world.run(0.1)
         assert all(
@@ -163,8 +163,8 @@ def test_a_problem_is_shown_until_it_expires_or_is_cleared(world: World) -> None
     assert (report.problems, deadline) == ((), None)
 
 
-@pytest.mark.parametrize("role", [Role.ROUTING, Role.STORE, Role.GOSSIP, Role.CONTROL])
-def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, role: Role) -> None:
+@pytest.mark.parametrize("role", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
+def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: World, role: ActorKind) -> None:
     host = world.hosts[0]
     before = actors(host)
     shown = host.dashboard.list_meshes()["meshes"]
@@ -191,7 +191,7 @@ def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: 
 def test_a_replaced_control_actor_hears_every_snapshot_again(world: World) -> None:
     host = world.hosts[1]
     before = host.dashboard
-    fail(actor_of(host, Role.CONTROL))
+    fail(actor_of(host, ActorKind.CONTROL))
     assert world.run(5.0, lambda: host.dashboard is not before)
     world.run(0.2)
     for name in ("one", "two"):
@@ -205,13 +205,13 @@ def test_a_replaced_control_actor_hears_every_snapshot_again(world: World) -> No
 
 def test_a_mesh_is_read_again_although_the_store_failed_meanwhile(world: World) -> None:
     host = world.hosts[1]
-    fail(actor_of(host, Role.HEARTBEAT, "one"))
+    fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
     world.run(0.1)
     for _ in range(4):
         # Whenever the mesh asks for its documents, the store is down or about to fail.
-        fail(actor_of(host, Role.STORE))
+        fail(actor_of(host, ActorKind.STORE))
         world.run(0.3)
-        assert world.run(20.0, lambda: Role.STORE.value in actors(host))
+        assert world.run(20.0, lambda: ActorKind.STORE.value in actors(host))
     assert world.run(30.0, lambda: whole(host, "one"))
 
 
@@ -221,7 +221,7 @@ def test_a_join_is_finished_although_the_store_failed_in_its_middle(world: World
     world.run(0.5)
     token = world.hosts[0].ask("invite", mesh="one")["token"]
     assert host.console is not None
-    store = actor_of(host, Role.STORE)
+    store = actor_of(host, ActorKind.STORE)
     vars(store)["handle"] = raising
     host.console.tell(m.Request(900, "join-mesh", {"token": token}))
     assert world.run(20.0, lambda: 900 in host.replies)
@@ -234,7 +234,7 @@ def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: Worl
     assert host.console is not None
     host.console.tell(m.Request(900, "leave-mesh", {"mesh": "one"}))
     assert world.run(5.0, lambda: not whole(host, "one"))
-    fail(actor_of(host, Role.STORE))
+    fail(actor_of(host, ActorKind.STORE))
     assert world.run(20.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
     assert host.dashboard.list_meshes() == {"meshes": []}
@@ -242,7 +242,7 @@ def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: Worl
 
 
 @pytest.mark.parametrize("role", OF_A_MESH)
-def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, role: Role) -> None:
+def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world: World, role: ActorKind) -> None:
     host = Host(world, 30)
     devices = give_devices(host)
     host.start()
@@ -266,7 +266,7 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
 
 
 @pytest.mark.parametrize("role", OF_A_MESH)
-def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: World, role: Role) -> None:
+def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: World, role: ActorKind) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
     broken = actor_of(host, role, "one")
@@ -298,7 +298,7 @@ def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: Wor
 def test_a_request_that_a_failing_mesh_swallowed_is_answered_and_can_be_made_again(world: World, command: str) -> None:
     host = world.hosts[0]
     arguments: dict[str, Any] = {"mesh": "one", "node": "host4"} if command == "evict" else {"mesh": "one"}
-    vars(actor_of(host, Role.MESH, "one"))["handle"] = raising
+    vars(actor_of(host, ActorKind.MESH, "one"))["handle"] = raising
     with pytest.raises(LocalError) as refused:
         host.ask(command, within=5.0, **arguments)
     assert refused.value.problem.code == "interrupted"
@@ -309,7 +309,7 @@ def test_a_request_that_a_failing_mesh_swallowed_is_answered_and_can_be_made_aga
 
 def test_a_mesh_that_never_ends_its_actors_is_left_within_the_limit(world: World) -> None:
     host = world.hosts[1]
-    freeze(actor_of(host, Role.MEMBERSHIP, "one"))
+    freeze(actor_of(host, ActorKind.MEMBERSHIP, "one"))
     began = world.runtime.time
     host.ask("leave-mesh", mesh="one")
     assert world.runtime.time - began < STOP_TIMEOUT + 3.0

@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from actors.address import Address, Role
+from actors.address import ActorKind, Address
 from actors.base import Actor
 from actors.runtime import INBOX_BOUND, Runtime
 from actors.threads import ThreadedRuntime
@@ -26,7 +26,7 @@ PATIENCE = 60.0
 class Probe(Actor):
     """Handles messages as the test says. `got` grows in the actor's own thread, which notifies `news` each time."""
 
-    role = Role.ROUTING
+    role = ActorKind.ROUTING
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)

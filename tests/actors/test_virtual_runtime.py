@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from actors.address import Address, Role
+from actors.address import ActorKind, Address
 from actors.base import Actor
 from actors.runtime import INBOX_BOUND, Runtime
 from actors.virtual import VirtualHost, VirtualRuntime, describe
@@ -35,7 +35,7 @@ ROOT = Path(__file__).parents[2]
 class Probe(Actor):
     """An actor that handles messages as the test says, and records them."""
 
-    role = Role.ROUTING
+    role = ActorKind.ROUTING
 
     def __init__(
         self, runtime: Runtime, does: Callable[[Message, float], Iterable[Message]] | None = None, mesh: str = ""
@@ -338,7 +338,7 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
     host = runtime.host("a")
     teller, tell = started(host)
     devices = [started(host, mesh=f"mesh{number}") for number in range(3)]
-    places = {(Role.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
+    places = {(ActorKind.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
     snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", 1, ()) for number in range(3)}
     teller.does = lambda message, now: [snapshots[message.mesh]]
     tell.tell(Directory(2, places))
@@ -346,7 +346,7 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
         tell.tell(m.ForgetMesh(mesh))
     runtime.run(1.0)
     late, address = started(host, mesh="mesh0")
-    tell.tell(Directory(3, {**places, (Role.DEVICE, "mesh0"): address}))
+    tell.tell(Directory(3, {**places, (ActorKind.DEVICE, "mesh0"): address}))
     tell.tell(Directory(1, {}))
     runtime.run(2.0)
     assert late.got == [snapshots["mesh0"]], "each mesh's own snapshot is kept, not only the last of its kind"

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from actors.address import Role as ActorRole
+from actors.address import ActorKind as ActorRole
 from actors.base import Actor
 from actors.gossip import GossipActor
 from actors.threads import ThreadedRuntime
@@ -311,7 +311,7 @@ def test_evidence_goes_to_every_mesh_that_watches_the_key(place: Place, port: in
     observer, daemon = reached(place, port)
     there = members(WORK, {WORK.founder("peer"): at(port)})
     ((key, member),) = there.members.items()
-    same = replace(member, standing=replace(member.standing, curve=x25519_public(PEER.curve)))
+    same = replace(member, certified=replace(member.certified, curve=x25519_public(PEER.curve)))
     observer.hear(m.MembersChanged(WORK.id, 1, Members.of({key: same})))
     observer.hear(m.Watched(WORK.id, 1, (key,)))
 

@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import __version__
-from smeg.answers.checkup import CHECKS, OVERHEAD, Daemon, Facts, Finding, State, findings
+from smeg.answers.checkup import CHECKS, OVERHEAD, DaemonFacts, Facts, Finding, State, findings
 from smeg.answers.findings import Firewall, MeshTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
@@ -53,7 +53,7 @@ WELL = Facts(
     link=("eth0", 1500),
     addresses=("2600::1",),
     names={"a.example": ""},
-    daemon=Daemon("1.0", 51800),
+    daemon=DaemonFacts("1.0", 51800),
 )
 
 
@@ -73,9 +73,9 @@ def said(found: Facts, text: str = "") -> dict[str, State]:
 def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
     blind = replace(WELL, module=None, tun=None)
     assert said(blind)["wireguard"] is State.WRONG
-    working = replace(blind, daemon=Daemon("1.0", 51800, backends=frozenset({"userspace"})))
+    working = replace(blind, daemon=DaemonFacts("1.0", 51800, backends=frozenset({"userspace"})))
     assert said(working)["wireguard"] is State.GOOD
-    idle = replace(blind, daemon=Daemon("1.0", 51800, backends=frozenset({"dry-run"})))
+    idle = replace(blind, daemon=DaemonFacts("1.0", 51800, backends=frozenset({"dry-run"})))
     assert said(idle)["wireguard"] is State.WRONG
 
 
@@ -89,8 +89,8 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
     ("changes", "text", "topic", "state"),
     [
         ({"daemon": None, "silent": Problem("daemon-not-running", "nobody", "start it")}, "", "daemon", State.WARNING),
-        ({"daemon": Daemon("0.9", 51800)}, "", "version", State.WARNING),
-        ({"daemon": Daemon("1.0", 1, (("no device", ""),))}, "", "daemon", State.WRONG),
+        ({"daemon": DaemonFacts("0.9", 51800)}, "", "version", State.WARNING),
+        ({"daemon": DaemonFacts("1.0", 1, (("no device", ""),))}, "", "daemon", State.WRONG),
         ({"module": None}, "", "wireguard", State.WRONG),
         ({"module": None, "program": "/bin/wireguard-go", "tun": None}, "", "wireguard", State.WRONG),
         ({"module": None, "program": "/bin/wireguard-go"}, "", "wireguard", State.GOOD),
@@ -143,8 +143,8 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"firewalls": (Firewall("ufw", False, outgoing=("ufw allow out 1/tcp",)),)}, "", "firewall", State.WARNING),
         ({"firewall_errors": ("not permitted",)}, "", "firewall", State.UNKNOWN),
         ({"names": {"a.example": "no such name", "b.example": ""}}, "", "dns", State.WRONG),
-        ({"unasked": "no such name", "daemon": Daemon("1.0", 1, serves=("[::1]:53",))}, "", "dns", State.WARNING),
-        ({"unasked": "", "daemon": Daemon("1.0", 1, serves=("[::1]:53",)), "names": {}}, "", "dns", State.GOOD),
+        ({"unasked": "no such name", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",))}, "", "dns", State.WARNING),
+        ({"unasked": "", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",)), "names": {}}, "", "dns", State.GOOD),
     ],
 )
 def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, state: State) -> None:
@@ -176,7 +176,7 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
 
 
 def test_a_closed_port_is_why_a_node_is_a_client_and_does_not_keep_it_from_working() -> None:
-    client = Daemon("1.0", 51800, tunnels=(("smeg-home", 51820),), is_client=True)
+    client = DaemonFacts("1.0", 51800, tunnels=(("smeg-home", 51820),), is_client=True)
     (closed, _) = firewall({"daemon": client, "tests": arrivals(tcp=True, udp=False, ping=True)})
     assert closed.state is State.WARNING
     assert closed.message.endswith("UDP port 51820 of this host did not arrive, so this node can only be a client")
@@ -210,7 +210,7 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
             "synchronised": st.sampled_from([True, False, None]),
             "link": st.none() | st.tuples(st.just("eth0"), st.integers(576, 9000)),
             "addresses": st.sampled_from([(), ("10.0.0.1",), ("2600::1",)]),
-            "daemon": st.sampled_from([None, Daemon("1.0", 0), Daemon("2.0", 5, (("p", ""),))]),
+            "daemon": st.sampled_from([None, DaemonFacts("1.0", 0), DaemonFacts("2.0", 5, (("p", ""),))]),
             "firewalls": st.sampled_from([(), (UFW,)]),
             "tests": st.builds(arrivals, tcp=st.booleans(), udp=st.booleans(), ping=st.booleans()) | st.just(()),
             "names": st.dictionaries(st.text(max_size=3), st.sampled_from(["", "gone"]), max_size=2),

@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
-from smeg.cli.reaching import parse_ping_summary
+from smeg.cli.connectivity import parse_ping_summary
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 
@@ -46,7 +46,7 @@ def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer:
         view = own.dashboard.find("demo")
         if answer["digest"] == before or view.agreed is None or view.agreed.root != view.digest:
             return False
-        agreeing = {view.called(key) for key in view.agreed.agreeing}
+        agreeing = {view.display_name(key) for key in view.agreed.agreeing}
         assert all(alias(own, host) == "new" for host in world.hosts if host.name in agreeing)
         assert agreeing.isdisjoint(row["name"] for row in answer["lacking"])
         return bool(answer["converged"])

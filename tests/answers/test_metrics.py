@@ -27,7 +27,7 @@ from smeg.answers.metrics import Process, Queue
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
 from smeg.errors import LocalError, Problem
 from tests.builders import QUICK
-from tests.loopback import end_at_last, form_mesh
+from tests.loopback import daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -138,8 +138,8 @@ def test_every_counter_is_there_before_it_counts() -> None:
     before = page_of(dashboard)
     assert set(values(before, "smegmesh_messages_total") + values(before, "smegmesh_messages_dropped_total")) == {0}
     assert world.run(30.0, lambda: set(world.hosts[0].members("demo").values()) == {"alive"})
-    dashboard.hear(m.GossipCounted({"messages-in:heartbeat": 5, "dropped-guest-rate": 1, "handshakes-deny": 1}))
-    dashboard.hear(m.Alarm("", Problem("accept-failed", "no connection can be accepted")))
+    dashboard.update(m.GossipCounted({"messages-in:heartbeat": 5, "dropped-guest-rate": 1, "handshakes-deny": 1}))
+    dashboard.update(m.Alarm("", Problem("accept-failed", "no connection can be accepted")))
     after = page_of(dashboard)
     counters = {name for family in FAMILIES if family.kind != "gauge" for name in sampled(family)}
     assert {place for place in after if place[0] in counters} == {place for place in before if place[0] in counters}
@@ -166,7 +166,7 @@ def test_a_page_does_not_grow_with_the_mesh() -> None:
 
 
 def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one = make(tmp_path / "one", metricsListen=0, dnsAddress="::1", dnsPort=0)
         two = make(tmp_path / "two")
         for node in (one, two):
@@ -195,7 +195,7 @@ def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
 
 
 def test_an_address_that_is_taken_is_a_problem_of_status(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as other, end_at_last() as make:
+    with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
         node = make(tmp_path / "one", metricsListen=f"127.0.0.1:{other.getsockname()[1]}")
         node.start()
         wait_for("it is said", lambda: node.problems() == ["metrics-unusable"], 10)

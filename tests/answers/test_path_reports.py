@@ -17,7 +17,7 @@ from smeg.device.desired_state import View, wanted
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.model.device import Handshake, Quality
+from smeg.model.device import PeerStats, Quality
 from smeg.model.route_policy import RoutePolicy
 from tests.builders import QUICK, Desk, MadeMesh, Node
 
@@ -46,7 +46,7 @@ class FedDashboard:
 
     def feed(self, *messages: Any, wall: int = WALL) -> None:
         for message in messages:
-            self.dashboard.hear(message, wall)
+            self.dashboard.update(message, wall)
 
     def change(
         self,
@@ -59,7 +59,7 @@ class FedDashboard:
         view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, detours=hops or {})
         plan = wanted(view, lambda members: [ENDPOINT for _ in members])
         seen = {
-            member.standing.wireguard: Handshake(LOCAL if key in (tcp or {}) else ENDPOINT, 3.0, 0, 0)
+            member.certified.wireguard: PeerStats(LOCAL if key in (tcp or {}) else ENDPOINT, 3.0, 0, 0)
             for key, member in self.members.items()
         }
         assert plan is not None
@@ -126,7 +126,7 @@ def test_why_lists_the_endpoints_that_were_tried_with_their_results() -> None:
     ]
     elsewhere = Endpoint("198.51.100.9", 51820)
     fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT, elsewhere))}, wall=WALL + 10)
-    curve = fed.members[other.key].standing.curve
+    curve = fed.members[other.key].certified.curve
     fed.feed(m.LinkFailed(HOME.id, curve, Endpoint("192.0.2.7", 51800), "connection refused"), wall=WALL + 30)
     answer = fed.why(other.label)
     assert [(row["endpoint"], row["by"], row["result"], row["age"]) for row in answer["endpoints"]] == [
@@ -149,7 +149,7 @@ def test_a_member_that_neither_wireguard_nor_gossip_reaches_is_a_problem() -> No
     fed, other = FedDashboard(), OTHERS[0]
     fed.change(silent={other.key: m.Silence(NOW - 20, (ENDPOINT,))})
     assert "is its UDP port 51820 open?" in fed.why(other.label)["reason"]
-    fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].standing.curve, GOSSIP, "unreachable"))
+    fed.feed(m.LinkFailed(HOME.id, fed.members[other.key].certified.curve, GOSSIP, "unreachable"))
     assert "does a firewall separate the two hosts?" in fed.why(other.label)["reason"]
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "neither WireGuard nor gossip has reached a for 20 s, but other members do"

@@ -16,7 +16,7 @@ import pytest
 from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
-from tests.loopback import PROGRAMS, Daemon, end_at_last, form_mesh
+from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 MESH = "/api/v2/meshes/paris"
@@ -25,7 +25,7 @@ MESH = "/api/v2/meshes/paris"
 @pytest.fixture(scope="module")
 def daemons(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
     folder = tmp_path_factory.mktemp("api")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         made = [make(folder / f"d{number}") for number in range(3)]
         for daemon in made:
             daemon.start()
@@ -303,7 +303,7 @@ def test_no_token_is_ever_repeated_or_logged(api: Service, daemons: list[Daemon]
 
 
 def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) -> None:
-    with end_at_last() as make, api_service(tmp_path / "api", tmp_path / "d" / "run" / "control.sock") as api:
+    with daemon_factory() as make, api_service(tmp_path / "api", tmp_path / "d" / "run" / "control.sock") as api:
         status, answer = api.ask("GET", "/api/v2/status")
         assert (status, answer["error"]["code"]) == (503, "daemon-not-running")
         make(tmp_path / "d").start()

@@ -13,7 +13,7 @@ from smeg.api.app import make_app
 from smeg.api.daemon import Daemon as Asked
 from smeg.api.main import main
 from tests.api.api_service import api_service
-from tests.loopback import end_at_last
+from tests.loopback import daemon_factory
 from tests.nodes import PATIENCE
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -25,7 +25,7 @@ def test_the_examples_with_curl_do_what_they_say(tmp_path: Path) -> None:
     blocks = re.findall(r"^```sh\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     script = "set -eu\n" + "".join(blocks)
     assert script.count("\nask ") >= 18
-    with end_at_last() as make:
+    with daemon_factory() as make:
         daemon = make(tmp_path / "web")
         daemon.start()
         with api_service(tmp_path / "api", daemon.socket) as api:

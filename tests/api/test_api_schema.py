@@ -23,7 +23,7 @@ from schemathesis.core.result import Ok
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from tests.api.api_service import Service, api_service
-from tests.loopback import end_at_last
+from tests.loopback import daemon_factory
 
 pytestmark = pytest.mark.slow
 EXAMPLES = 4
@@ -52,7 +52,7 @@ OPERATIONS = {
 @pytest.fixture(scope="module")
 def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
     folder = tmp_path_factory.mktemp("schema")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         daemon = make(folder / "d0")
         daemon.start()
         daemon.ask("new-mesh", name="paris")

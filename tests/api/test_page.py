@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import Meshes, alone, many, twenty
 from tests.canned_daemon import canned_daemon
-from tests.loopback import end_at_last
+from tests.loopback import daemon_factory
 from tests.nodes import PATIENCE, wait_for
 
 if TYPE_CHECKING:
@@ -220,7 +220,7 @@ def test_a_keyboard_is_enough(browser: Browser, tmp_path: Path) -> None:
 
 
 def test_its_actions_change_a_real_mesh(browser: Browser, tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         own, other = make(tmp_path / "own"), make(tmp_path / "other")
         own.start()
         other.start()

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.api.api_service import Service, api_service
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 MESH = "/api/v2/meshes/paris"
@@ -26,7 +26,7 @@ allow:
 def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Service]]:
     """The API of two admins, ada and bo, and of a member, cy."""
     folder = tmp_path_factory.mktemp("rules")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         made: list[Daemon] = [make(folder / name) for name in ("ada", "bo", "cy")]
         for daemon in made:
             daemon.start()
@@ -145,7 +145,7 @@ def test_admins_give_tags_to_members_and_take_them_away(team: dict[str, Service]
 def test_whoever_joins_with_an_invitation_has_its_tags(ada: Service, tmp_path: Path) -> None:
     status, invite = ada.ask("POST", f"{MESH}/invites", {"tags": ["server"]})
     assert status == 201
-    with end_at_last() as make:
+    with daemon_factory() as make:
         web = make(tmp_path / "web")
         web.start()
         web.ask("join-mesh", token=invite["token"])

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.api.api_service import Service, api_service
-from tests.loopback import end_at_last, form_mesh
+from tests.loopback import daemon_factory, form_mesh
 from tests.nodes import PATIENCE, wait_for
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ def press(page: Page, name: str) -> None:
 
 
 def test_an_admin_tries_rules_before_all_members_enforce_them(browser: Browser, tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         ada, cy = make(tmp_path / "ada"), make(tmp_path / "cy")
         ada.start()
         cy.start()

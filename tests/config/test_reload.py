@@ -24,7 +24,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.builders import QUICK
 from tests.config.test_config import ALL
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
 
@@ -119,7 +119,7 @@ def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(before: int, n
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Daemon, Daemon]]:
     folder = tmp_path_factory.mktemp("d")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one, two = make(folder / "one"), make(folder / "two")
         for node in (one, two):
             node.start()

@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from smeg.cli.main import main
 from smeg.config.configuration import parse
 from smeg.config.remarks import remarks
-from tests.loopback import PROGRAMS, Daemon, end_at_last
+from tests.loopback import PROGRAMS, Daemon, daemon_factory
 
 ID = "eiehhxu3aihogwyahn6p5ix6y3k6jnfy"
 MESHES = {ID: "home", "z3fa4xodguhdlnwieuiirowpevefy7vh": "office"}
@@ -49,7 +49,7 @@ def test_a_role_that_metered_overrides_gets_a_remark() -> None:
 
 
 def test_the_command_the_daemon_and_a_reload_give_the_same_remark(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         daemon: Daemon = make(tmp_path / "d")
         daemon.start()
         daemon.ask("new-mesh", name="paris")

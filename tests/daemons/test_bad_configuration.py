@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 
 Make = Callable[..., Daemon]
 
 
 @pytest.fixture(scope="module")
 def make() -> Iterator[Make]:
-    with end_at_last() as made:
+    with daemon_factory() as made:
         yield made
 
 
@@ -75,7 +75,7 @@ def test_a_second_daemon_on_the_same_state_names_the_first_and_harms_nothing(run
     assert str(running.process.pid) in hint
     assert sorted(running.state.rglob("*")) == before
     assert not second.socket.exists()
-    assert running.is_whole("home")
+    assert running.is_healthy_in("home")
 
 
 def test_a_gossip_port_in_use_is_named(running: Daemon, tmp_path: Path) -> None:
@@ -83,6 +83,6 @@ def test_a_gossip_port_in_use_is_named(running: Daemon, tmp_path: Path) -> None:
     message, hint = second.run()
     assert f"port 51800 at {running.address}" in message
     assert "gossipPort" in hint
-    assert running.is_whole("home")
+    assert running.is_healthy_in("home")
     assert not second.socket.exists()
     assert not (second.state / "lock").exists()

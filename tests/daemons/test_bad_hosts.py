@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import Process, World
 from smeg.errors import LocalError
-from tests.loopback import TRACEBACK, one_refusal, secrets_of, seen_of_process
+from tests.loopback import TRACEBACK, arguments_and_environment, check_refusal, secrets_of
 from tests.nodes import Node, all_at_once, wait_for
 
 NO_RIGHTS = ["setpriv", "--bounding-set", "-net_admin", "--inh-caps", "-net_admin"]
@@ -40,7 +40,7 @@ def founder(world: World, backend: str) -> Node:
 
 def refuses(node: Node, *argv: str, input: str | None = None) -> tuple[str, str]:
     done = node.cli("--json", *argv, check=False, input=input)
-    error = one_refusal(done.returncode, done.stdout, done.stderr)
+    error = check_refusal(done.returncode, done.stdout, done.stderr)
     return error.code, str(error)
 
 
@@ -131,6 +131,6 @@ def test_the_ports_of_a_nodes_own_meshes_do_not_count_as_taken(founder: Node) ->
 
 def test_no_secret_is_seen_of_the_processes_of_a_real_mesh(founder: Node) -> None:
     assert founder.daemon is not None
-    seen = seen_of_process(founder.daemon.pid)
+    seen = arguments_and_environment(founder.daemon.pid)
     assert b"smeg-node" in seen
     assert [secret for secret in secrets_of(founder.host.folder / "state") if secret in seen] == []

@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.tokens import read_token
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 
 @pytest.fixture(scope="module")
 def make() -> Iterator[Callable[..., Daemon]]:
-    with end_at_last() as made:
+    with daemon_factory() as made:
         yield made
 
 
@@ -36,8 +36,8 @@ def daemons(make: Callable[..., Daemon], tmp_path_factory: pytest.TempPathFactor
 def unharmed(daemons: tuple[Daemon, Daemon]) -> Iterator[None]:
     yield
     founder, member = daemons
-    assert founder.is_whole("paris", "paradise")
-    assert member.is_whole("paris")
+    assert founder.is_healthy_in("paris", "paradise")
+    assert member.is_healthy_in("paris")
 
 
 @pytest.mark.parametrize(
@@ -139,5 +139,5 @@ def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     assert set_aside(founder) != []
     member.ask("leave-mesh", mesh="ours")
     set_aside(member)
-    wait_for("all is as before", lambda: founder.is_whole("paris", "paradise"), 10)
-    wait_for("all is as before", lambda: member.is_whole("paris"), 10)
+    wait_for("all is as before", lambda: founder.is_healthy_in("paris", "paradise"), 10)
+    wait_for("all is as before", lambda: member.is_healthy_in("paris"), 10)

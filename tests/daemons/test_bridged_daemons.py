@@ -7,7 +7,7 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import overlay_prefix
@@ -74,7 +74,7 @@ def annexes(host: Host, author: Host) -> dict[str, int]:
     """The counters of the author's annexes that a host has for its first mesh, by label. Withdrawn ones are left
     out."""
     replica = core(host, "membership@", Membership).ledger.replica
-    return {annex.label: annex.counter for annex in replica.said(author.key) if annex.body}
+    return {annex.label: annex.counter for annex in replica.sorted_annexes(author.key) if annex.body}
 
 
 def forget_documents(host: Host) -> None:
@@ -169,8 +169,8 @@ def test_a_bridge_that_lost_its_database_keeps_or_withdraws_its_advertisements(b
         assert made.world.run(30.0, lambda: not annexes(member, bridge))
 
 
-@pytest.mark.parametrize("role", [Role.ROUTING, Role.MEMBERSHIP])
-def test_an_actor_of_the_bridge_that_fails_costs_nobody_a_route(role: Role) -> None:
+@pytest.mark.parametrize("role", [ActorKind.ROUTING, ActorKind.MEMBERSHIP])
+def test_an_actor_of_the_bridge_that_fails_costs_nobody_a_route(role: ActorKind) -> None:
     made = Chain("left", "middle", "right")
     assert made.settles()
     made.world.run(2.0)

@@ -10,7 +10,7 @@ import dns.resolver
 import dns.reversename
 import pytest
 
-from tests.loopback import Daemon, end_at_last, form_mesh, fresh_address
+from tests.loopback import Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import all_at_once, wait_for
 
 MESH = "home"
@@ -30,7 +30,7 @@ def occupant() -> Iterator[socket.socket]:
 def nodes(occupant: socket.socket, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
     """Two daemons, of which the first has a DNS server."""
     folder, (address, port) = tmp_path_factory.mktemp("d"), occupant.getsockname()
-    with end_at_last() as make:
+    with daemon_factory() as make:
         made = [make(folder / "one", dnsAddress=address, dnsPort=port), make(folder / "two")]
         all_at_once(node.start for node in made)
         form_mesh(MESH, *made)

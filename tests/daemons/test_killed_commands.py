@@ -21,7 +21,7 @@ from typing import Any
 import pytest
 
 from smeg.errors import LocalError
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import PATIENCE, wait_for
 
 MESH = "paris"
@@ -67,7 +67,7 @@ class Trio:
 
 @pytest.fixture(scope="module")
 def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         yield Trio(make, tmp_path_factory.mktemp("k"))
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from tests.loopback import PROGRAMS, end_at_last, form_mesh
+from tests.loopback import PROGRAMS, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 
 def test_a_mesh_and_its_nodes_have_names_in_any_script(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one, two = make(tmp_path / "one", name="Zürich"), make(tmp_path / "two", name="Москва")
         for daemon in (one, two):
             daemon.start()

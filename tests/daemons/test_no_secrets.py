@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.tokens import HEAD, read_token
-from tests.loopback import Daemon, end_at_last, form_mesh, secrets_of, seen_of_process, spellings
+from tests.loopback import Daemon, arguments_and_environment, daemon_factory, form_mesh, secrets_of, spellings
 from tests.nodes import wait_for
 
 PIECE = 16
@@ -26,7 +26,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, bytes], se
     nodes run all kinds of commands."""
     places: dict[str, bytes] = {}
     folder = tmp_path_factory.mktemp("d")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one, two = (make(folder / name, logLevel="debug", logFormat="json") for name in ("one", "two"))
         for daemon in (one, two):
             daemon.start()
@@ -45,7 +45,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, bytes], se
             for argv in (("status",), ("list-meshes",), ("members", "paris"), ("plan", "paris")):
                 places[f"{argv[0]} of {daemon.name}"] = answer(daemon, *argv)
             assert daemon.process is not None
-            places[f"process {daemon.name}"] = seen_of_process(daemon.process.pid)
+            places[f"process {daemon.name}"] = arguments_and_environment(daemon.process.pid)
         places["evict"] = answer(one, "evict", "paris", "two")
         places["leave"] = answer(one, "leave-mesh", "paris")
         for daemon in (one, two):
@@ -60,14 +60,14 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, bytes], se
 def watch_joining(daemon: Daemon, token: str) -> bytes:
     process = daemon.popen("join-mesh", "-")
     assert process.stdin is not None
-    seen = seen_of_process(process.pid)
+    seen = arguments_and_environment(process.pid)
     process.stdin.write(token)
     process.stdin.close()
     process.stdin = None
     while process.poll() is None:
-        seen += seen_of_process(process.pid)
+        seen += arguments_and_environment(process.pid)
         if daemon.process is not None:
-            seen += seen_of_process(daemon.process.pid)
+            seen += arguments_and_environment(daemon.process.pid)
     assert b"join-mesh" in seen
     stdout, stderr = process.communicate()
     assert process.returncode == 0, stderr

@@ -20,9 +20,9 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.keyfiles import read_secret
-from smeg.local.authority import Authority, found
+from smeg.local.authority import Authority, create_mesh
 from smeg.local.joining import PATIENCE as JOIN_PATIENCE
-from tests.loopback import TRACEBACK, Daemon, Refusal, end_at_last, form_mesh, fresh_address, one_refusal
+from tests.loopback import TRACEBACK, Daemon, Refusal, check_refusal, daemon_factory, form_mesh, fresh_address
 from tests.nodes import PATIENCE, wait_for
 
 PORT = 51800
@@ -60,7 +60,7 @@ def speaker(words: bytes | None) -> Iterator[str]:
 def invented_token(name: str, host: str, curve: bytes | None = None) -> str:
     """A valid token for a mesh that has no members."""
     identity, secret, wireguard = (Secret(os.urandom(32)) for _ in range(3))
-    stored = found(name, identity, secret, wireguard, "", 0, os.urandom, int(time.time()))
+    stored = create_mesh(name, identity, secret, wireguard, "", 0, os.urandom, int(time.time()))
     authority = Authority(stored, Verifier(), os.urandom, lambda: int(time.time()))
     contact = Contact(curve or x25519_public(secret), (Endpoint(host, PORT),))
     token, _ = authority.invite({}, (contact,))
@@ -78,7 +78,7 @@ def begin_join(daemon: Daemon, token: str) -> subprocess.Popen[str]:
 
 @pytest.fixture(scope="module")
 def make() -> Iterator[Callable[..., Daemon]]:
-    with end_at_last() as made:
+    with daemon_factory() as made:
         yield made
 
 
@@ -124,7 +124,7 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Refusal]]:
         while running:
             for name in [name for name, process in running.items() if process.poll() is not None]:
                 process = running.pop(name)
-                said = one_refusal(process.returncode, *process.communicate())
+                said = check_refusal(process.returncode, *process.communicate())
                 found[name] = hosts[name], said
             wait_for("another one ends", lambda: any(p.poll() is not None for p in running.values()) or not running, 40)
         wait_for("all are given up", lambda: joiner.meshes() == {}, JOIN_PATIENCE + 5)
@@ -158,9 +158,9 @@ def test_the_error_names_the_address_and_the_reason(
 def test_nothing_of_them_stays_and_the_daemon_can_join(
     outcomes: dict[str, tuple[str, Refusal]], joiner: Daemon, other: Daemon
 ) -> None:
-    wait_for("it is whole", joiner.is_whole, 5)
+    wait_for("it is whole", joiner.is_healthy_in, 5)
     joiner.does("join-mesh", "-", input=other.invite("home"))
-    assert joiner.is_whole("home")
+    assert joiner.is_healthy_in("home")
 
 
 def test_a_daemon_that_is_stopped_while_it_joins_says_so_and_forgets(
@@ -172,9 +172,9 @@ def test_a_daemon_that_is_stopped_while_it_joins_says_so_and_forgets(
         process = begin_join(daemon, invented_token("never", address))
         wait_for("it joins", lambda: "never" in daemon.meshes(), 5)
         assert daemon.stop() == 0
-        said = one_refusal(process.wait(10 * PATIENCE), *process.communicate())
+        said = check_refusal(process.wait(10 * PATIENCE), *process.communicate())
     assert said.code == "daemon-stopping"
     assert sorted(path.name for path in daemon.state.iterdir()) == ["curve.key", "identity.key", "meshes", "state.db"]
     assert daemon.mesh_folders() == set()
     daemon.start()
-    assert daemon.is_whole()
+    assert daemon.is_healthy_in()

@@ -16,7 +16,7 @@ import pytest
 
 from smeg.errors import LocalError
 from tests.daemons.malformed import curve_key, send_malformed
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import PATIENCE, all_at_once, wait_for
 
 KILLS = 3
@@ -28,7 +28,7 @@ Pair = tuple[Daemon, Daemon]
 
 @pytest.fixture(scope="module")
 def make() -> Iterator[Callable[..., Daemon]]:
-    with end_at_last() as made:
+    with daemon_factory() as made:
         yield made
 
 
@@ -84,7 +84,7 @@ def test_malformed_messages_of_a_member_on_every_channel_change_nothing(pair: Pa
     send_malformed(first, first.meshes()["paris"]["id"], curve_key(second))
     second.start()
     wait_for("both are alive", lambda: all_alive(pair), 15)
-    assert all(daemon.is_whole("paris", "rome") for daemon in pair)
+    assert all(daemon.is_healthy_in("paris", "rome") for daemon in pair)
 
 
 def test_a_damaged_database_costs_no_key_and_no_membership(pair: Pair) -> None:
@@ -105,7 +105,7 @@ def test_a_damaged_database_costs_no_key_and_no_membership(pair: Pair) -> None:
     assert first.problems() == []
     assert second.stop() == 0
     second.start()
-    wait_for("the next start finds nothing wrong", lambda: second.is_whole("paris", "rome"), 10)
+    wait_for("the next start finds nothing wrong", lambda: second.is_healthy_in("paris", "rome"), 10)
 
 
 def test_the_first_answers_after_a_start_know_all_members(pair: Pair) -> None:
@@ -151,10 +151,10 @@ def test_kill_9_during_a_join_leaves_the_node_in_the_mesh_or_not_at_all(
     first = pair[0]
     for victim, token in killed_while_joining:
         if not victim.meshes():
-            assert victim.is_whole()
+            assert victim.is_healthy_in()
             # The token is valid for one node only. The same node may use it again after the crash.
             victim.ask("join-mesh", token=token)
-        wait_for("it works", lambda victim=victim: victim.is_whole("paris"), 10)  # type: ignore[misc]
+        wait_for("it works", lambda victim=victim: victim.is_healthy_in("paris"), 10)  # type: ignore[misc]
     names = {victim.name for victim, _ in killed_while_joining}
     wait_for("all are known", lambda: names <= first.members("paris").keys(), 15)
     states = {row["state"] for name, row in first.members("paris").items() if name in names}

@@ -21,7 +21,7 @@ class Fabric:
     def __init__(self, members: Members, devices: Mapping[NodeKey, DeviceState]) -> None:
         self._members = members
         self.devices = devices
-        keys = {member.standing.wireguard: key for key, member in members.items()}
+        keys = {member.certified.wireguard: key for key, member in members.items()}
         self._places = {place: key for key, member in members.items() for place in member.record.wireguard}
         self._owners = {
             key: {prefix: keys[peer.public_key] for peer in device.peers.values() for prefix in peer.allowed_ips}
@@ -64,8 +64,8 @@ class Fabric:
         """The relays that pass on an encrypted packet without reading it, and then the receiver if it arrives."""
         found: list[NodeKey] = []
         while at != to and len(found) < FAR:
-            tunnel = self.devices[at].peers.get(self._members[to].standing.wireguard)
-            back = self.devices[to].peers.get(self._members[at].standing.wireguard)
+            tunnel = self.devices[at].peers.get(self._members[to].certified.wireguard)
+            back = self.devices[to].peers.get(self._members[at].certified.wireguard)
             if tunnel is None or back is None or (tunnel.endpoint is None and not back.keepalive):
                 break
             # A receiver with a keepalive shows where it is.

@@ -5,21 +5,21 @@ from __future__ import annotations
 from smeg.device.tunnel_repairs import unknown_to_relays
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from tests.device.test_relays import clients, everybody, peers
 
 MEMBER, (FORMER, NEW) = clients()[0], peers()[:2]
-WIREGUARD = everybody()[MEMBER].standing.wireguard
+WIREGUARD = everybody()[MEMBER].certified.wireguard
 
 
 def place(key: NodeKey) -> Endpoint:
-    return everybody()[key].places[0]
+    return everybody()[key].direct_endpoints[0]
 
 
 def found(at: Endpoint | None, before: dict[NodeKey, NodeKey]) -> list[bytes]:
     """The tunnels to make again when `NEW` becomes the relay of a member whose last packets came from `at`."""
-    seen = {everybody()[key].standing.wireguard: Handshake(place(key), 1.0, 0, 0) for key in peers()}
-    return unknown_to_relays(everybody(), before, {MEMBER: NEW}, {**seen, WIREGUARD: Handshake(at, 1.0, 0, 0)})
+    seen = {everybody()[key].certified.wireguard: PeerStats(place(key), 1.0, 0, 0) for key in peers()}
+    return unknown_to_relays(everybody(), before, {MEMBER: NEW}, {**seen, WIREGUARD: PeerStats(at, 1.0, 0, 0)})
 
 
 def test_a_tunnel_that_still_uses_the_former_relay_is_made_again() -> None:

@@ -107,7 +107,7 @@ def test_each_living_member_has_a_tunnel_that_accepts_its_address_and_what_is_be
     routes = routed(known, behind, pruned)
     connected = known[me].role is Role.PEER or not pruned.issuperset(known.rings.peers)
     expected = {
-        member.standing.wireguard: {IPv6Network(member.address), *(each.prefix for each in routes if each.via == key)}
+        member.certified.wireguard: {IPv6Network(member.address), *(each.prefix for each in routes if each.via == key)}
         for key, member in known.items()
         if key not in pruned | {me} and connected
     }
@@ -131,7 +131,7 @@ def test_a_tunnel_has_the_endpoint_of_its_member_and_a_keepalive_or_the_endpoint
         carriers = {at: tunnels(known[at], known, pruned) for at in (me, key) if known[at].role is Role.CLIENT}
         if None in carriers.values():
             continue
-        peer = state.peers[known[key].standing.wireguard]
+        peer = state.peers[known[key].certified.wireguard]
         direct = all({me, key} - {at} <= found.all() for at, found in carriers.items())
         relay = next((found.relay for found in carriers.values()), key)
         assert peer.endpoint == places[key if direct else relay]
@@ -148,14 +148,14 @@ def test_each_prefix_belongs_to_one_peer_and_follows_its_members_address(
     state = device(nodes()[own], known, pruned, behind)
     given_ = allowed(state)
     ways = older_hops(me, known, pruned, {})
-    assert set(state.peers) == {known[key].standing.wireguard for key in ways.neighbours}
+    assert set(state.peers) == {known[key].certified.wireguard for key in ways.neighbours}
     for key, through in ways.to.items():
-        assert given_[IPv6Network(known[key].address)] == known[through].standing.wireguard
+        assert given_[IPv6Network(known[key].address)] == known[through].certified.wireguard
     assert IPv6Network(me.address) not in given_
     assert state.addresses == (IPv6Interface((me.address, 128)),)
     for route in routed(known, behind, pruned):
         hop = ways.via(route.via) if route.via != me.key else None
-        assert given_.get(route.prefix) == (known[hop].standing.wireguard if hop is not None else None)
+        assert given_.get(route.prefix) == (known[hop].certified.wireguard if hop is not None else None)
         assert (route.prefix in state.unmarked_routes) == (hop is not None)
     assert {prefix for prefix in given_ if not prefix.subnet_of(OVERLAY)} <= {*PREFIXES}
 
@@ -166,7 +166,7 @@ def rekeyed(known: Members, indexes: frozenset[int]) -> Members:
     for index in indexes:
         member = known[nodes()[index].key]
         former = FormerKey(x25519_public(secret(f"former {index}")), 51819, WALL + DAY)
-        found[member.key] = replace(member, standing=replace(member.standing, former=former))
+        found[member.key] = replace(member, certified=replace(member.certified, former=former))
     return Members.of(found)
 
 
@@ -187,12 +187,12 @@ def test_a_former_address_is_reached_with_its_own_key_or_as_the_present_one(
     more = dict(given_.items() - present.items())
     for key in known.rekeyed - {me.key}:
         member = known[key]
-        assert member.standing.former is not None
-        former = member.standing.former.wireguard
+        assert member.certified.former is not None
+        former = member.certified.former.wireguard
         holder = present.get(IPv6Network(member.address))
-        if present.get(OVERLAY) == member.standing.wireguard:
-            holder = member.standing.wireguard
-        expected = former if holder == member.standing.wireguard else holder
+        if present.get(OVERLAY) == member.certified.wireguard:
+            holder = member.certified.wireguard
+        expected = former if holder == member.certified.wireguard else holder
         assert more.pop(IPv6Network(overlay_address(MESH.id, former)), None) == expected
     assert not more
     assert state.own_routes == ((OVERLAY,) if own in moved else ())
@@ -204,7 +204,7 @@ def test_a_peer_that_decrypts_has_tunnels_with_all_peers_and_with_those_clients_
     for node in nodes():
         if node.key in peers:
             chose = {key for key in known.keys() - peers if node.key in known.rings.favourites(key)}
-            expected = {known[key].standing.wireguard for key in (peers - {node.key}) | chose}
+            expected = {known[key].certified.wireguard for key in (peers - {node.key}) | chose}
             assert set(device(node, known).peers) == expected
 
 
@@ -219,9 +219,9 @@ def test_a_client_sends_all_of_the_overlay_through_a_carrier_that_decrypts_and_k
     state = device(me, known, pruned)
     live = tuple(key for key in known.rings.peers if key not in pruned)
     chosen = Rings.of(live).favourites(me.key)
-    assert set(state.peers) == {known[key].standing.wireguard for key in chosen}
+    assert set(state.peers) == {known[key].certified.wireguard for key in chosen}
     given_ = allowed(state)
-    assert [(OVERLAY, known[key].standing.wireguard) for key in chosen[:1]] == list(given_.items())
+    assert [(OVERLAY, known[key].certified.wireguard) for key in chosen[:1]] == list(given_.items())
     assert all(peer.keepalive == 25 for peer in state.peers.values())
 
 
@@ -265,7 +265,7 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
     def leading(routes: tuple[Route, ...]) -> dict[IPv6Network, bytes]:
         taken = (route for route in routes if route.via not in (own.key, *pruned))
         found = ((route.prefix, ways.via(route.via)) for route in taken)
-        return {prefix: known[hop].standing.wireguard for prefix, hop in found if hop is not None}
+        return {prefix: known[hop].certified.wireguard for prefix, hop in found if hop is not None}
 
     to_meshes = {prefix for prefix in leading(routes) if prefix in PARTS}
     assert set(state.routes) == joined({OVERLAY, *to_meshes})
@@ -282,7 +282,7 @@ def test_a_route_within_the_mesh_itself_is_nobodys() -> None:
     view = View(MESH.id, me, known, frozenset(), (stolen,), 51820, 1420, 25, (Route(OVERLAY, high),))
     state = wanted(view, nowhere)
     assert state is not None
-    assert allowed(state)[stolen.prefix] == known[low].standing.wireguard
+    assert allowed(state)[stolen.prefix] == known[low].certified.wireguard
     assert state.own_routes == ()
 
 
@@ -318,24 +318,24 @@ def test_of_two_members_at_one_address_the_lower_key_keeps_it() -> None:
     known[high] = replace(known[high], address=known[low].address)
     own = next(node for node in nodes() if node.key == me)
     given_ = allowed(device(own, Members.of(known)))
-    assert given_[IPv6Network(known[low].address)] == known[low].standing.wireguard
-    assert device(own, Members.of(known)).peers[known[high].standing.wireguard].allowed_ips == ()
+    assert given_[IPv6Network(known[low].address)] == known[low].certified.wireguard
+    assert device(own, Members.of(known)).peers[known[high].certified.wireguard].allowed_ips == ()
 
 
 def test_of_two_members_with_one_wireguard_key_the_lower_keeps_it_and_nobody_has_ones_own() -> None:
     known = dict(members())
     me, low, high, thief = [key for key, member in known.items() if member.role is Role.PEER][:4]
     for key, victim in ((high, low), (thief, me)):
-        stolen = replace(known[key].standing, wireguard=known[victim].standing.wireguard)
-        known[key] = replace(known[key], standing=stolen, address=known[victim].address)
+        stolen = replace(known[key].certified, wireguard=known[victim].certified.wireguard)
+        known[key] = replace(known[key], certified=stolen, address=known[victim].address)
     own = next(node for node in nodes() if node.key == me)
     state = device(own, Members.of(known))
     assert x25519_public(own.wireguard) not in state.peers
-    assert state.peers[known[low].standing.wireguard].allowed_ips == (IPv6Network(known[low].address),)
+    assert state.peers[known[low].certified.wireguard].allowed_ips == (IPv6Network(known[low].address),)
 
 
 def writer(node: Node) -> OwnRecordWriter:
-    made = OwnRecordWriter(MESH.id, node.identity, OwnRecord(node.label), members()[node.key].standing)
+    made = OwnRecordWriter(MESH.id, node.identity, OwnRecord(node.label), members()[node.key].certified)
     assert made.revise() is not None
     return made
 
@@ -348,8 +348,8 @@ def test_the_higher_key_moves_away_from_a_taken_address_and_the_lower_stays() ->
     for key, own in ((low.key, staying), (high.key, moving)):
         assert own.record is not None
         known[key] = replace(known[key], record=own.record)
-    staying.see(Members.of(known))
-    moving.see(Members.of(known))
+    staying.adapt_to_members(Members.of(known))
+    moving.adapt_to_members(Members.of(known))
     assert not staying.has_news()
     assert moving.has_news()
     assert moving.wanted.collision == 1
@@ -362,7 +362,7 @@ def test_a_collision_count_has_an_end() -> None:
     last = replace(known[high.key].record, collision=255)
     known[high.key] = replace(known[high.key], address=known[low.key].address, record=last)
     moving = writer(high)
-    moving.see(Members.of(known))
+    moving.adapt_to_members(Members.of(known))
     assert moving.wanted.collision == 255
 
 
@@ -372,7 +372,7 @@ def test_a_node_that_sees_a_newer_record_of_its_own_continues_above_it() -> None
     ahead = replace(known[own.key].record, counter=77)
     known[own.key] = replace(known[own.key], record=ahead)
     made = writer(own)
-    made.see(Members.of(known))
+    made.adapt_to_members(Members.of(known))
     assert made.revise() is not None
     assert made.counter == 78
 

@@ -15,7 +15,7 @@ from smeg.device.member_endpoints import MAX_REMEMBERED, MemberEndpoints
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
-from smeg.model.device import DeviceState, Handshake, WgPeer
+from smeg.model.device import DeviceState, PeerStats, WgPeer
 from smeg.model.members import Members
 from tests.builders import QUICK, Desk, MadeMesh
 
@@ -66,18 +66,18 @@ class Reached:
         return self.endpoints.of([self.member], self.view, 0.0)[0]
 
     def look_again(self) -> bool:
-        return self.endpoints.choose_again([self.member.standing.wireguard], self.view, 0.0)
+        return self.endpoints.choose_again([self.member.certified.wireguard], self.view, 0.0)
 
     def is_kept_open(self) -> bool:
         """Whether WireGuard keeps a NAT mapping to the member open."""
-        key = self.member.standing.wireguard
+        key = self.member.certified.wireguard
         state = DeviceState(b"", 51820, 1420, True, (), (), {key: WgPeer(key)})
         return self.endpoints.keep_open(state, self.view).peers[key].keepalive == KEEPALIVE
 
     def answer(self, at: Endpoint) -> tuple[Endpoint, ...]:
         """The member answers at this endpoint. Returns the endpoints to remember, if they have changed."""
-        key = self.member.standing.wireguard
-        return self.endpoints.newly_worked([key], {key: Handshake(at, 0.1, 92, 180)}, self.view, 0.0)
+        key = self.member.certified.wireguard
+        return self.endpoints.newly_worked([key], {key: PeerStats(at, 0.1, 92, 180)}, self.view, 0.0)
 
 
 def test_the_underlay_is_asked_once_until_the_member_publishes_other_endpoints() -> None:
@@ -117,7 +117,7 @@ def test_the_only_address_of_a_member_is_not_looked_up_again_but_a_name_is() -> 
 def test_a_member_that_answered_before_a_restart_keeps_its_endpoint_until_it_publishes_others() -> None:
     underlay = Underlay(HERE, THERE)
     reached = Reached(underlay, HERE, THERE)
-    reached.endpoints.take_over({reached.member.standing.wireguard: THERE})
+    reached.endpoints.take_over({reached.member.certified.wireguard: THERE})
     assert reached.at() == THERE
     assert not reached.look_again()
     assert reached.at() == THERE

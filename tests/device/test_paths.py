@@ -14,8 +14,8 @@ def relays_of(client: NodeKey) -> tuple[NodeKey, NodeKey]:
     """The relay of a client, and the spare one."""
     theirs = Relays(everybody(), NOBODY).of(everybody()[client])
     assert theirs is not None
-    assert theirs.warm is not None
-    return theirs.relay, theirs.warm
+    assert theirs.spare is not None
+    return theirs.relay, theirs.spare
 
 
 @pytest.mark.parametrize("client", clients())

@@ -23,7 +23,7 @@ from smeg.device.relaying import (
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from tests.builders import QUICK, WALL, secret
 
 RELAY, SECOND, THIRD, ALICE, BOB, CAROL = SECRETS = [secret(f"relaying {number}") for number in range(6)]
@@ -60,7 +60,7 @@ def cookie(to: int) -> bytes:
 def relay(own=RELAY, through: Mapping = {}, places: Mapping = PLACES) -> RelayTable:
     """A relay that has a tunnel with each other member. It reaches some of them `through` other relays."""
     made = RelayTable(KEYS[own])
-    tunnels = {KEYS[each]: Handshake(places[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own}
+    tunnels = {KEYS[each]: PeerStats(places[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own}
     made.set_endpoints(tunnels, [KEYS[each] for each in through], 0.0)
     return made
 
@@ -168,7 +168,7 @@ def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
 
 def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
     made, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
-    tunnels = {KEYS[each]: Handshake(place, 1.0, 0, 0) for each, place in {**PLACES, ALICE: moved}.items()}
+    tunnels = {KEYS[each]: PeerStats(place, 1.0, 0, 0) for each, place in {**PLACES, ALICE: moved}.items()}
     made.set_endpoints(tunnels, [], 0.0)
     assert made.pass_on(data(ONE), B, 1.0) == [moved]
     assert made.pass_on(data(TWO), moved, 1.0) == [B]
@@ -216,8 +216,8 @@ def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
 
 def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> None:
     made = connected(relay())
-    tunnels = {KEYS[each]: Handshake(PLACES[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
-    tunnels[KEYS[ALICE]] = Handshake(A, 1.0, 0, 0)
+    tunnels = {KEYS[each]: PeerStats(PLACES[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
+    tunnels[KEYS[ALICE]] = PeerStats(A, 1.0, 0, 0)
     for now, expected in ((1.0, [A]), (1.0 + FORMER_RELAY_GRACE, [])):
         made.set_endpoints(tunnels, [KEYS[BOB]], now)
         assert made.pass_on(data(ONE), B, now) == expected

@@ -131,7 +131,7 @@ def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
             readers = fabric.readers(one, address(one), address(other))
             assert len(readers) <= 4
             assert readers[::-1] == fabric.readers(other, address(other), address(one))
-            assert readers == [one, other] or {one, other} & Relays(members, pruned).all_read()
+            assert readers == [one, other] or {one, other} & Relays(members, pruned).decrypted_members()
 
 
 @QUICK
@@ -196,10 +196,10 @@ def test_relays_that_decrypt_and_the_client_itself_find_the_same_one_and_it_has_
         assert (found.relay,) == named or not named or named[0] in pruned
         assert fabric.owner(client, MESH_ADDRESS) == found.relay
         for peer in (key for key in live if members[key].role is Role.PEER):
-            expected = client if found.leads(peer) else found.relay
+            expected = client if found.carries_packets_of(peer) else found.relay
             assert fabric.owner(peer, address(client)) == expected
-            mine = members[client].standing.wireguard in fabric.devices[peer].peers
-            assert mine == (peer in found.all()) == (members[peer].standing.wireguard in fabric.devices[client].peers)
+            mine = members[client].certified.wireguard in fabric.devices[peer].peers
+            assert mine == (peer in found.all()) == (members[peer].certified.wireguard in fabric.devices[client].peers)
 
 
 MESH_ADDRESS = IPv6Network((int(address(clients()[0])) >> 64 << 64, 64))[0]
@@ -216,7 +216,7 @@ def test_when_a_carrier_dies_the_warm_one_takes_over_and_nobody_elses_moves(
     if before is None:
         return
     after = tunnels(members[clients()[client]], members, pruned | {before.relay})
-    assert (after.relay if after is not None else None) == before.warm
+    assert (after.relay if after is not None else None) == before.spare
     for other in clients():
         was, now = (tunnels(members[other], members, gone) for gone in (pruned, pruned | {before.relay}))
         assert was is not None

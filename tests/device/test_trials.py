@@ -9,9 +9,9 @@ from math import inf
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.trials import ATTEMPT_TIMEOUT, FIRST_TIMEOUT, LONGEST_PAUSE, SUSPECT_AFTER, WAKE_DELAY, Trials
+from smeg.device.trials import ATTEMPT_TIMEOUT, FIRST_TIMEOUT, LONGEST_PAUSE, SUSPECT_AFTER, WAKE_DELAY, EndpointTrials
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.model.slack import Slack
 from tests.builders import QUICK
@@ -25,7 +25,7 @@ class Tunnel:
     """A device with one peer. Only some endpoints of the peer answer."""
 
     answering: set[Endpoint]
-    trials: Trials = field(default_factory=lambda: Trials(OWN))
+    trials: EndpointTrials = field(default_factory=lambda: EndpointTrials(OWN))
     now: float = 0.0
     shaken_at: float | None = None
     received: int = 0
@@ -45,7 +45,7 @@ class Tunnel:
             self.sent += 1000 * sends
             self.received += 1000 * (sends and answered and self.shaken_at is not None)
             age = self.now - self.shaken_at if self.shaken_at is not None else None
-            self.trials.update({PEER: Handshake(self.made[-1][1], age, self.received, self.sent)}, self.now)
+            self.trials.update({PEER: PeerStats(self.made[-1][1], age, self.received, self.sent)}, self.now)
             for key in self.trials.due(self.now):
                 endpoint = self.trials.open[key].choose(PLACES, self.now)
                 if endpoint is not None:
@@ -113,14 +113,14 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
 def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second: bool) -> None:
     slack = Slack[bytes]()
     slack.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN)
-    trials = Trials(b"c" * 32 if second else OWN, slack)
+    trials = EndpointTrials(b"c" * 32 if second else OWN, slack)
     trials.begin({PEER: PLACES[0]}, 0.0)
     assert trials.due(ATTEMPT_TIMEOUT + seconds) == []
     # The handshake was answered in time. From now on, each packet is answered with the same delay.
     for tenth in range(1, 200):
         now = ATTEMPT_TIMEOUT + seconds + tenth / 10
         received = max(0, tenth - round(10 * seconds)) * 1000
-        trials.update({PEER: Handshake(PLACES[0], tenth / 10, received, tenth * 1000)}, now)
+        trials.update({PEER: PeerStats(PLACES[0], tenth / 10, received, tenth * 1000)}, now)
         assert trials.due(now) == []
 
 
@@ -132,9 +132,9 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
 
 def retries_through_a_relay(own: bytes) -> list[float]:
     """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
-    trials, found = Trials(own), []
+    trials, found = EndpointTrials(own), []
     trials.keep({PEER: None}, relayed={PEER})
-    unanswered = {PEER: Handshake(PLACES[0], None, 0, 148)}
+    unanswered = {PEER: PeerStats(PLACES[0], None, 0, 148)}
     trials.update(unanswered, WAKE_DELAY, talked={PEER})
     while (now := trials.next_poll()) < 60.0:
         trials.update(unanswered, now)
@@ -162,7 +162,7 @@ def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
 
 
 def test_additional_keepalives_need_no_answer() -> None:
-    trials = Trials(OWN)
+    trials = EndpointTrials(OWN)
     for second in range(10):
-        trials.update({PEER: Handshake(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
+        trials.update({PEER: PeerStats(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
     assert not trials.open

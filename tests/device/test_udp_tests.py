@@ -22,13 +22,13 @@ from smeg.device.udp_tests import (
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import INITIATION_BYTES, Handshake, WgPeer
+from smeg.model.device import INITIATION_BYTES, PeerStats, WgPeer
 from smeg.model.slack import Slack
 from tests.builders import QUICK, WALL
 from tests.device.test_relays import MESH, NOBODY, everybody, peers
 
 OWN, *OTHERS = peers()
-SILENT, ANOTHER = (everybody()[key].standing.wireguard for key in OTHERS[:2])
+SILENT, ANOTHER = (everybody()[key].certified.wireguard for key in OTHERS[:2])
 TIMES = st.floats(0.0, 100.0)
 LISTENS, ASKS = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.1", 40000)
 ELSEWHERE, SOCKET = Endpoint("198.51.100.7", 9), Endpoint(LOCALHOST, 7)
@@ -49,7 +49,7 @@ class Asking:
         self.udp = UdpTests(Secret(b"o" * 32), lambda size: next(drawn).to_bytes(size, "big"), lambda: WALL, Slack())
 
     def ask(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
-        seen = {everybody()[key].standing.wireguard: Handshake(None, 200.0, 0, 0) for key in OTHERS}
+        seen = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}
         return self.udp.ask(self.view, {*silent}, seen, now)
 
     def is_alone(self, now: float) -> bool:
@@ -183,7 +183,7 @@ def test_a_member_whose_tunnel_has_worked_by_udp_for_a_while_is_soon_asked_again
 def reminded(asking: Asking, now: float, planned: Endpoint | None, seen: Endpoint) -> Endpoint | None:
     """Where WireGuard sends something to the first member."""
     peer = {SILENT: WgPeer(SILENT, (), planned)}
-    return asking.udp.reminders(asking.view, peer, {SILENT: Handshake(seen, 1.0, 0, 0)}, now).get(SILENT)
+    return asking.udp.reminders(asking.view, peer, {SILENT: PeerStats(seen, 1.0, 0, 0)}, now).get(SILENT)
 
 
 def asked_at_once(by_tcp: bool) -> Asking:
@@ -216,6 +216,6 @@ def test_they_go_to_where_its_wireguard_listens_even_if_it_asks_too() -> None:
 @QUICK
 @given(st.integers(0, 3), st.integers(0, 10**6), st.integers(2, 10**6))
 def test_a_member_that_only_asks_for_a_handshake_has_not_answered(asked: int, before: int, parts: int) -> None:
-    assert not Handshake(None, None, before + asked * INITIATION_BYTES, 0).has_answered(before)
+    assert not PeerStats(None, None, before + asked * INITIATION_BYTES, 0).has_answered(before)
     # Packets with data are multiples of 16 bytes.
-    assert Handshake(None, None, before + 16 * parts, 0).has_answered(before)
+    assert PeerStats(None, None, before + 16 * parts, 0).has_answered(before)

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import MemoryDisk
-from smeg.documents.card import BLANK, MAX_SERVICES, MAX_TEXTS, Card, Service, read_card
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_card
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
-from smeg.local.card_requests import revised
+from smeg.local.profile_commands import revised
 from smeg.messages import Request
 from smeg.model.stored import StoredMesh
 from tests.builders import QUICK, MadeMesh, record_of
@@ -35,8 +35,8 @@ services = st.builds(
 
 
 @st.composite
-def cards(draw: st.DrawFn) -> Card:
-    card = Card(draw(labels | st.just("")), draw(printable))
+def cards(draw: st.DrawFn) -> NodeProfile:
+    card = NodeProfile(draw(labels | st.just("")), draw(printable))
     for service in draw(st.lists(services, max_size=4)):
         card = card.with_service(service)
     return card
@@ -49,7 +49,7 @@ def sealed(fields: dict[str, Any]) -> Any:
 
 @QUICK
 @given(cards())
-def test_a_card_comes_out_of_a_record_as_it_was_put_in(card: Card) -> None:
+def test_a_card_comes_out_of_a_record_as_it_was_put_in(card: NodeProfile) -> None:
     assert record_of(FOUNDER.record(own=OwnRecord("one", card=card))).card == card
     assert read_card(card.fields()) == card
 

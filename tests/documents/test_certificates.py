@@ -21,7 +21,7 @@ from smeg.documents.certificates import (
     new_node,
 )
 from smeg.documents.keys import NodeKey, node_key, x25519_public
-from smeg.documents.records import Standing
+from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.chain import USES_SLACK, Chain, MissingDocuments
@@ -34,7 +34,7 @@ GUEST = MESH.joined("guest", INVITE, FOUNDER)
 CLIENT = MESH.joined("client", INVITE, GUEST, given=grant(Role.CLIENT))
 
 
-def established(documents: list[bytes], credential: bytes) -> Standing:
+def established(documents: list[bytes], credential: bytes) -> CertifiedNode:
     return Chain(MESH.id, VERIFIER).establish(credential, advertised(documents))
 
 
@@ -44,7 +44,7 @@ def refusal(*documents: Document) -> str:
     raws = [document.raw for document in (*FOUNDER.papers, *documents)]
     with pytest.raises(RemoteError) as refused:
         chain.establish(documents[-1].hash, advertised(raws))
-    assert chain.standing(documents[-1].hash) is None
+    assert chain.certified(documents[-1].hash) is None
     return refused.value.problem.code
 
 
@@ -71,7 +71,7 @@ def test_a_chain_with_any_link_missing_says_so_at_once_and_keeps_nothing_that_pr
     with pytest.raises(MissingDocuments) as missing:
         chain.establish(CLIENT.credential, advertised([paper.raw for paper in papers]))
     assert missing.value.hashes == {CLIENT.papers[absent].hash}
-    assert chain.standing(CLIENT.credential) is None
+    assert chain.certified(CLIENT.credential) is None
     assert chain.establish(CLIENT.credential, advertised(CLIENT.certificates)).node == CLIENT.key
 
 

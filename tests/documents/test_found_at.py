@@ -5,8 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.documents.code_endpoints import gossip_endpoints, tunnel_endpoints
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.found_at import gossip_endpoints, tunnel_places
 from tests.builders import QUICK
 
 GOSSIP, TUNNEL = Endpoint("10.0.0.5", 51800), Endpoint("10.0.0.5", 51820)
@@ -18,20 +18,20 @@ PLACES = st.builds(
 def test_the_ports_of_a_member_are_expected_at_the_address_that_was_typed() -> None:
     found = Endpoint("home.example.net", 51820)
     assert gossip_endpoints(found, (GOSSIP,)) == (Endpoint("home.example.net", 51800), GOSSIP)
-    assert tunnel_places(found, (TUNNEL,)) == (found, TUNNEL)
+    assert tunnel_endpoints(found, (TUNNEL,)) == (found, TUNNEL)
     assert gossip_endpoints(None, (GOSSIP,)) == (GOSSIP,)
 
 
 def test_a_router_may_shift_all_ports_alike() -> None:
     found = Endpoint("203.0.113.7", 51830)
     assert Endpoint("203.0.113.7", 51810) in gossip_endpoints(found, (GOSSIP,))
-    assert tunnel_places(found, (TUNNEL,))[0] == found
+    assert tunnel_endpoints(found, (TUNNEL,))[0] == found
 
 
 @QUICK
 @given(PLACES, st.lists(PLACES, max_size=8))
 def test_published_places_are_kept_and_none_is_named_twice(found: Endpoint, published: list[Endpoint]) -> None:
-    for places in (gossip_endpoints(found, tuple(published)), tunnel_places(found, tuple(published))):
+    for places in (gossip_endpoints(found, tuple(published)), tunnel_endpoints(found, tuple(published))):
         assert set(published) <= set(places)
         assert len(set(places)) == len(places)
         assert all(0 < place.port < 65536 for place in places)

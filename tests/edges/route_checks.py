@@ -43,13 +43,13 @@ def packets_to_some_addresses_can_be_smaller_and_nobody_takes_that_for_a_route(k
         return found
 
     for wanted in ({here: 1300}, {here: 1320, there: 1280, beyond: 1300}, {there: 1280, beyond: 1280, all_else: 1300}):
-        backend.narrow(wanted)
+        backend.limit_packet_sizes(wanted)
         assert sizes() == wanted
         state = backend.read()
         assert (state.routes, state.unmarked_routes) == ((PREFIXES[0],), (PREFIXES[1],))
     backend.apply((RemoveRoute(PREFIXES[1], Table.UNMARKED),))
     assert sizes() == {there: 1280, all_else: 1300}, "packets take no route that is gone"
-    backend.narrow({})
+    backend.limit_packet_sizes({})
     assert sizes() == {}
     backend.close()
     assert_nothing_left()
@@ -137,7 +137,7 @@ def while_a_member_offers_a_network_that_this_host_is_in_its_address_there_knows
     backend = opened(kind)
     into, office = PREFIXES[0], IPv6Network("fd07::/48")
     backend.apply((AddAddress(IPv6Interface("fd00::1/128")), AddRoute(into), AddRoute(PREFIXES[1], Table.UNMARKED)))
-    backend.narrow({(Table.MAIN, IPv6Network("fd00:1::8")): 1300})
+    backend.limit_packet_sizes({(Table.MAIN, IPv6Network("fd00:1::8")): 1300})
 
     def way(*options: str) -> str:
         """The interface through which packets to a member leave."""

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.keys import Secret
-from smeg.edges.disk.backup import READY, STAGED, put_back
+from smeg.edges.disk.backup import READY, STAGED, restore_archive
 from smeg.edges.disk.sealed import seal, unseal
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
-from smeg.local.authority import found
+from smeg.local.authority import create_mesh
 from smeg.messages import Loaded
 from smeg.model.shared_here import SharedHere
 from smeg.model.shares import Share
@@ -38,7 +38,7 @@ def backed_up(folder: Path) -> bytes:
     """The backup of a new state folder with one mesh."""
     store = Store(folder, os.urandom)
     loaded = store.load()
-    mesh = found("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
+    mesh = create_mesh("home", loaded.identity, loaded.curve, secret("w"), "smeg-home", 51820, os.urandom, WALL)
     store.save_mesh(mesh)
     write_shared(folder, SHARED)
     assert store.only_here() == {mesh.id}
@@ -50,7 +50,7 @@ def backed_up(folder: Path) -> bytes:
 def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: Path) -> None:
     archive = backed_up(tmp_path / "old")
     (tmp_path / "new").mkdir(mode=0o700)
-    assert put_back(tmp_path / "new", archive) == ("home",)
+    assert restore_archive(tmp_path / "new", archive) == ("home",)
     old, new = load(tmp_path / "old"), load(tmp_path / "new")
     assert new.meshes[0].stale
     assert new.meshes[0].restored > 0
@@ -61,14 +61,14 @@ def test_a_backup_restores_the_state_and_counts_as_a_copy_of_the_keys(tmp_path: 
     assert store.only_here() == frozenset()
     store.close()
     with pytest.raises(LocalError, match="already meshes"):
-        put_back(tmp_path / "new", archive)
+        restore_archive(tmp_path / "new", archive)
 
 
 def test_nothing_changes_when_it_is_damaged_and_a_crash_does_not_leave_half_of_it(tmp_path: Path) -> None:
     archive, folder = backed_up(tmp_path / "old"), tmp_path / "new"
     before = load(folder)
     with pytest.raises(LocalError) as caught:
-        put_back(folder, archive[:3000])
+        restore_archive(folder, archive[:3000])
     assert caught.value.problem.code == "backup-damaged"
     assert load(folder) == before
     # The machine is switched off before all files are written, and then before all files are moved to their places.

@@ -12,7 +12,7 @@ from threading import Thread
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.serving.code_client import fetch, offer
+from smeg.edges.serving.code_client import fetch_token, offer_token
 from smeg.edges.serving.code_server import MOST_SILENT
 from smeg.errors import LocalError
 from smeg.local.code_words import FIRST
@@ -38,16 +38,16 @@ def silent() -> Iterator[ExitStack]:
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, host: str) -> None:
     port = free_port()
-    code = Code(*offer("the token", SECONDS, port), Endpoint(host, port))
+    code = Code(*offer_token("the token", SECONDS, port), Endpoint(host, port))
     for _ in range(2 * MOST_SILENT):
         silent.enter_context(socket.create_connection((host, port)))
-    assert fetch(code) == ("the token", code.place)
+    assert fetch_token(code) == ("the token", code.endpoint)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to become another user")
 def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
     port, group = free_port(), 54321
-    offer("the token", SECONDS, port, group)
+    offer_token("the token", SECONDS, port, group)
 
     def offer_as(user_group: int) -> int:
         """The exit status of a process of another user that offers a token."""
@@ -56,7 +56,7 @@ def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
             os.setresgid(user_group, user_group, user_group)
             os.setresuid(12345, 12345, 12345)
             try:
-                offer("another token", SECONDS, port, group)
+                offer_token("another token", SECONDS, port, group)
             except BaseException:
                 os._exit(1)
             os._exit(0)
@@ -68,8 +68,8 @@ def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
 
 def test_who_is_behind_the_same_router_uses_the_inner_address() -> None:
     port, closed = free_port(), free_port()
-    code = Code(*offer("the token", SECONDS, port), Endpoint("127.0.0.1", closed), Endpoint("127.0.0.2", port))
-    assert fetch(code) == ("the token", code.inner)
+    code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", closed), Endpoint("127.0.0.2", port))
+    assert fetch_token(code) == ("the token", code.inner)
 
 
 def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> None:
@@ -78,7 +78,7 @@ def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> 
         closing = Thread(target=lambda: other.accept()[0].close())
         closing.start()
         with pytest.raises(LocalError) as failed:
-            fetch(Code(1, "amber-fox", place))
+            fetch_token(Code(1, "amber-fox", place))
         closing.join()
     assert failed.value.problem.code == "code-unanswered"
     assert "open that port" not in failed.value.problem.hint
@@ -87,14 +87,14 @@ def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> 
 def test_three_wrong_guesses_make_a_code_void() -> None:
     port = free_port()
     place = Endpoint("127.0.0.1", port)
-    number, words = offer("the token", SECONDS, port)
+    number, words = offer_token("the token", SECONDS, port)
     first, _, second = words.partition("-")
     wrong = Code(number, f"{next(word for word in FIRST if word != first)}-{second}", place)
     for left in reversed(range(ATTEMPTS)):
         with pytest.raises(LocalError) as refused:
-            fetch(wrong)
+            fetch_token(wrong)
         assert refused.value.problem.code == "code-wrong"
         assert (f"{left} more" if left else "no longer works") in refused.value.problem.hint
     with pytest.raises(LocalError) as refused:
-        fetch(Code(number, words, place))
+        fetch_token(Code(number, words, place))
     assert refused.value.problem.code == "code-over"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.loopback import end_at_last
+from tests.loopback import daemon_factory
 from tests.nodes import wait_for
 
 SCRIPT = """
@@ -87,7 +87,7 @@ def test_where_the_file_is_emptied_the_next_line_is_its_first(writer: Writer, fi
 
 
 def test_a_daemon_writes_to_the_new_file_after_sighup_and_to_the_old_one_where_it_cannot(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         daemon = make(tmp_path / "n1")
         daemon.start()
         assert daemon.process is not None

@@ -10,13 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.own_places import LocalNetwork, proven_endpoints
-from smeg.edges.system.links import Links
+from smeg.edges.gossip.proven_endpoints import LocalNetwork, proven_endpoints
+from smeg.edges.system.links import LocalNetworks
 from tests.builders import QUICK
 
 OWN, NEIGHBOUR, IN_MESH = "192.168.1.2", "192.168.1.3", "fd62:9d3f:20f1:4d0::1"
 AROUND = LocalNetwork(
-    Links(frozenset({OWN}), (ip_network("192.168.1.0/24"),)),
+    LocalNetworks(frozenset({OWN}), (ip_network("192.168.1.0/24"),)),
     lambda place: ":" not in place.host,
     lambda host: host == IN_MESH,
 )

@@ -29,7 +29,7 @@ for line in sys.stdin:
     try:
         if wanted:
             found = mappings.keep_open(wanted)
-            answer = {"places": [str(found[each]) for each in wanted], "next": mappings.next_look()}
+            answer = {"places": [str(found[each]) for each in wanted], "next": mappings.next_deadline()}
         else:
             mappings.close()
             answer = {}

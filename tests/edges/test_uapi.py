@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.wireguard.uapi import parse_get, parse_status, render_key, render_peers, render_port
 from smeg.errors import LocalError
-from smeg.model.device import Handshake, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
 
 NOW = 1_800_000_000.0
 
@@ -77,8 +77,8 @@ def test_handshakes_tell_their_age_and_traffic() -> None:
     device = parse_get(answer, NOW)
     assert device.public_key == b""
     assert device.handshakes == {
-        b"\xab" * 32: Handshake(Endpoint("2001:db8::1", 51820), 9.5, 5, 7),
-        b"\xcd" * 32: Handshake(None, None, 0, 0),
+        b"\xab" * 32: PeerStats(Endpoint("2001:db8::1", 51820), 9.5, 5, 7),
+        b"\xcd" * 32: PeerStats(None, None, 0, 0),
     }
 
 

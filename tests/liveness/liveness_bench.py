@@ -215,7 +215,7 @@ class Bench:
         self.dead: set[NodeKey] = set()
         self.hosts: set[NodeKey] = set()
         """Clients whose hosts answer through their tunnels, even while their daemons are dead."""
-        self.condemned: dict[tuple[NodeKey, NodeKey], float] = {}
+        self.thought_dead: dict[tuple[NodeKey, NodeKey], float] = {}
         """Pairs of observer and subject, and when the observer first thought the subject dead."""
         self.sent: dict[bytes, int] = {}
         """The number of messages sent, by their word."""
@@ -341,7 +341,7 @@ class Bench:
 
     def false_deaths(self) -> set[NodeKey]:
         """The live members that somebody has ever thought dead."""
-        return {subject for _, subject in self.condemned if subject not in self.dead}
+        return {subject for _, subject in self.thought_dead if subject not in self.dead}
 
     # The network.
 
@@ -354,7 +354,7 @@ class Bench:
             if isinstance(message, m.LivenessChanged):
                 self.views[key] = message
                 for subject in message.silent:
-                    self.condemned.setdefault((key, subject), self.now)
+                    self.thought_dead.setdefault((key, subject), self.now)
             elif isinstance(message, m.Watched):
                 self._watched[key] = message.members
             elif isinstance(message, m.HostAsked) and message.member in self.hosts:

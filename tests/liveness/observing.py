@@ -44,7 +44,7 @@ class Observer(OneCore):
     def die(self, dead: Iterable[NodeKey]) -> None:
         for key in dead:
             self.dead.add(key)
-            self.receive(pack(Word.CLAIMS, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
+            self.receive(pack(Word.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
 
     def run(self, seconds: float, *silent: NodeKey, stall: float = 0.0) -> None:
         """All live watched members but the silent ones send heartbeats, and answer pings."""
@@ -56,9 +56,9 @@ class Observer(OneCore):
             living = [key for key in KNOWN.rings.subjects(OWN, self.dead) if key not in silent]
             pongs = [received(key, pack(Word.PONG, [])) for key in living if key in pinged]
             self.deliver(*pongs, *(received(key, beat) for key in living))
-            against = {NodeKey(unpack(payload)[1][0]) for _, payload in self.sent(Word.ACCUSE)}
+            against = {NodeKey(unpack(payload)[1][0]) for _, payload in self.sent(Word.SUSPECT)}
             self.suspected += [(self.now, key) for key in against]
 
     def suspected_by(self, *observers: NodeKey, state: MemberState = MemberState.DEAD) -> None:
         for observer in observers:
-            self.receive(pack(Word.ACCUSE, [SUBJECT, bytes([state])]), observer)
+            self.receive(pack(Word.SUSPECT, [SUBJECT, bytes([state])]), observer)

@@ -59,7 +59,7 @@ def condemned_around_an_odd_one() -> set[tuple[bool, bool]]:
     odd, unseen = list(known)[3], list(known)[7]
     bench.start(odd, Members.of({key: member for key, member in known.items() if key != unseen}))
     bench.run(35.0)
-    return {(observer == odd, subject == odd) for observer, subject in bench.condemned}
+    return {(observer == odd, subject == odd) for observer, subject in bench.thought_dead}
 
 
 def test_a_node_with_another_member_list_prunes_nobody_and_is_not_pruned() -> None:
@@ -75,7 +75,7 @@ def test_a_certificate_that_has_expired_by_some_clocks_prunes_nobody_else() -> N
     for key in bench.random.sample(others, len(others) // 2):
         bench.deliver(key, changed(known, [expired]))
     bench.run(35.0)
-    assert {subject for _, subject in bench.condemned} <= {expired}
+    assert {subject for _, subject in bench.thought_dead} <= {expired}
 
 
 def test_an_expired_member_need_not_answer_and_is_new_when_the_clock_is_set_back() -> None:

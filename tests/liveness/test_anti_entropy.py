@@ -15,12 +15,12 @@ from tests.standing_mesh import StandingMesh
 def test_a_watched_member_whose_digest_keeps_differing_is_sent_the_deaths_and_the_answers() -> None:
     node = OneCore(SECOND, detection=FAST)
     claim = StateUpdate(LAST, 0, 0, MemberState.DEAD)
-    node.receive(pack(Word.CLAIMS, [claim.raw]))
+    node.receive(pack(Word.STATE_UPDATES, [claim.raw]))
     node.emitted.clear()
     for _ in range(4):
         node.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), PEERS[2])
         node.pass_time(0.5)
-    assert (PEERS[2], pack(Word.CLAIMS, [claim.raw])) in node.sent()
+    assert (PEERS[2], pack(Word.STATE_UPDATES, [claim.raw])) in node.sent()
     assert (PEERS[2], node.core._refresh.history()) in node.sent()
 
 

@@ -30,7 +30,7 @@ from tests.liveness.observing import OTHERS, SUBJECT, UNWATCHED, Observer
 def test_a_refusal_and_the_timeout_of_another_observer_mean_that_the_daemon_is_down() -> None:
     observer = Observer()
     observer.deliver(m.LinkRefused(MESH.id, SUBJECT), m.LinkRefused(MESH.id, SUBJECT))
-    assert len(observer.sent(Word.ACCUSE)) == len(OTHERS), "once to each"
+    assert len(observer.sent(Word.SUSPECT)) == len(OTHERS), "once to each"
     assert not observer.down
     observer.suspected_by(OTHERS[0])
     assert (observer.down, observer.pruned) == ({SUBJECT}, set())
@@ -48,7 +48,7 @@ def test_a_heartbeat_cancels_a_refusal() -> None:
 def test_a_refusal_counts_only_for_a_watched_member_and_an_unreachable_host_only_after_a_refusal() -> None:
     observer = Observer()
     observer.deliver(m.LinkRefused(MESH.id, UNWATCHED), m.LinkSilent(MESH.id, SUBJECT))
-    assert observer.sent(Word.ACCUSE) == []
+    assert observer.sent(Word.SUSPECT) == []
 
 
 @pytest.mark.parametrize("size", [2, 3, 12])
@@ -61,9 +61,9 @@ def test_a_restarted_daemon_is_down_at_once_and_back_at_once_and_stays(size: int
     assert all(bench.views[key].down == {victim} for key in bench.living)
     bench.start(victim)
     assert bench.run(2.0, bench.agree)
-    bench.condemned.clear()
+    bench.thought_dead.clear()
     bench.run(20.0)
-    assert bench.condemned == {}
+    assert bench.thought_dead == {}
 
 
 @pytest.mark.parametrize(("peers", "clients"), [(1, 1), (1, 2), (3, 2), (9, 2)])
@@ -101,7 +101,7 @@ def test_a_client_whose_daemon_is_killed_is_down_as_long_as_its_host_answers_by_
 
 
 def down(member: NodeKey) -> bytes:
-    return pack(Word.CLAIMS, [StateUpdate(member, 0, 0, MemberState.DAEMON_DOWN).raw])
+    return pack(Word.STATE_UPDATES, [StateUpdate(member, 0, 0, MemberState.DAEMON_DOWN).raw])
 
 
 def test_down_stays_reachable_until_the_grace_ends_and_is_pruned_then() -> None:

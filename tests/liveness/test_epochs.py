@@ -91,7 +91,7 @@ def messages_an_epoch() -> float:
     bench.run(2 * HB)
     before = bench.sent[Word.REFRESH.value]
     bench.run(4 * HB)
-    assert bench.condemned == {}
+    assert bench.thought_dead == {}
     return (bench.sent[Word.REFRESH.value] - before) / (30 * 4)
 
 

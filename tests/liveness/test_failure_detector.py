@@ -9,11 +9,11 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.liveness.accusations import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
+from smeg.liveness.suspicions import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.model.members import Members
 from smeg.wire import Word, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members
@@ -62,17 +62,17 @@ def test_a_newcomer_has_ten_seconds_until_its_first_heartbeat() -> None:
     late, never = list(known)[4:]
     bench = Bench(known, late=(late, never))
     bench.run(NEWCOMER_GRACE - 1.0)
-    assert not bench.condemned
+    assert not bench.thought_dead
     bench.start(late)
     bench.run(TIMEOUT + 3.0)
-    assert {subject for _, subject in bench.condemned} == {never}
+    assert {subject for _, subject in bench.thought_dead} == {never}
 
 
 def test_a_restarted_daemon_has_time_to_find_out_who_watches_it() -> None:
     observer = Observer()
     observer.die([SUBJECT])
     observer.run(2.0)
-    observer.receive(pack(Word.CLAIMS, [StateUpdate(SUBJECT, 1, 0, MemberState.ALIVE).raw]), UNWATCHED)
+    observer.receive(pack(Word.STATE_UPDATES, [StateUpdate(SUBJECT, 1, 0, MemberState.ALIVE).raw]), UNWATCHED)
     observer.run(NEWCOMER_GRACE, SUBJECT)
     assert observer.suspected == []
     observer.run(TIMEOUT + 1.0, SUBJECT)
@@ -87,7 +87,7 @@ def test_a_suspicion_goes_only_to_the_other_live_observers() -> None:
     observer.die(OTHERS[-2:])
     observer.run(TIMEOUT + STEP, SUBJECT)
     observer.pass_time(RESEND_EVERY)
-    assert {to for to, _ in observer.sent(Word.ACCUSE)} == set(KNOWN.rings.observers(SUBJECT, OTHERS[-2:])) - {OWN}
+    assert {to for to, _ in observer.sent(Word.SUSPECT)} == set(KNOWN.rings.observers(SUBJECT, OTHERS[-2:])) - {OWN}
 
 
 def test_a_suspicion_is_sent_every_second_until_the_member_is_heard() -> None:
@@ -143,13 +143,13 @@ def test_a_bad_link_between_two_members_prunes_nobody(size: int) -> None:
     bench.run(12.0)
     bench.sever(*list(bench.known)[:2])
     bench.run(20.0)
-    assert bench.condemned == {}
+    assert bench.thought_dead == {}
 
 
 def test_a_loss_of_one_message_in_five_prunes_nobody() -> None:
     bench = Bench(members(12), loss=0.2)
     bench.run(20.0)
-    assert not bench.condemned
+    assert not bench.thought_dead
 
 
 @pytest.mark.parametrize("seed", range(1, 9))
@@ -161,7 +161,7 @@ def test_two_members_that_were_cut_off_together_do_not_confirm_each_others_suspi
     bench.run(3.6)
     bench.heal()
     bench.run(5.0)
-    assert {subject for _, subject in bench.condemned} <= {*cut}
+    assert {subject for _, subject in bench.thought_dead} <= {*cut}
 
 
 # Small meshes.
@@ -207,7 +207,7 @@ def test_one_of_two_peers_that_hears_no_client_either_does_not_prune_the_other()
 
 
 def test_a_node_that_hears_nobody_suspects_nobody() -> None:
-    assert not cut_off(members(6)).sent(Word.ACCUSE)
+    assert not cut_off(members(6)).sent(Word.SUSPECT)
 
 
 def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
@@ -216,8 +216,8 @@ def test_a_refused_connection_counts_although_the_node_hears_nobody() -> None:
     node = cut_off(known)
     _, *others = known
     node.deliver(*(m.LinkRefused(MESH.id, key) for key in others))
-    suspicions = {payload for _, payload in node.sent(Word.ACCUSE)}
-    assert suspicions == {pack(Word.ACCUSE, [key, bytes([MemberState.DAEMON_DOWN])]) for key in others}
+    suspicions = {payload for _, payload in node.sent(Word.SUSPECT)}
+    assert suspicions == {pack(Word.SUSPECT, [key, bytes([MemberState.DAEMON_DOWN])]) for key in others}
 
 
 # Clients.
@@ -236,7 +236,7 @@ def test_a_client_suspects_nobody_and_turns_to_other_peers_when_its_own_are_sile
     node = OneCore(CLIENT, detection=FAST)
     own: frozenset[NodeKey] = frozenset(EVERYBODY.rings.upstream(CLIENT))
     node.pass_time(2 * TIMEOUT + 0.5)
-    assert node.sent(Word.ACCUSE) == []
+    assert node.sent(Word.SUSPECT) == []
     assert (node.pruned, node.down, node.unheard) == (frozenset(), frozenset(), own)
     node.emitted.clear()
     node.pass_time(BEAT_EVERY)

@@ -7,8 +7,8 @@ import pytest
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.detection import Detection
+from smeg.liveness.flap_damping import FLAP_WINDOW, FLAPS, HOLD_TIME, FlapDamping
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.suspicion import FLAP_WINDOW, FLAPS, HOLD_TIME, FlapDamping
 from smeg.schedule import Schedule
 from smeg.wire import Word, pack
 from tests.liveness.liveness_bench import FIRST, HB, LAST, SECOND, THIRD, Bench, OneCore, members, received
@@ -34,7 +34,9 @@ class Lies:
             for other in self.others
         ]
         for other in to:
-            self.bench._at(self.bench.now, other, received(self.liar, pack(Word.CLAIMS, [claim.raw for claim in said])))
+            self.bench._at(
+                self.bench.now, other, received(self.liar, pack(Word.STATE_UPDATES, [claim.raw for claim in said]))
+            )
 
     def run(self, seconds: float, every: float, to: list[NodeKey] | None = None) -> float:
         """The share of time for which a live member thinks another one dead, on average."""
@@ -99,7 +101,7 @@ def refutes(
 
 
 def report(member: NodeKey, incarnation: int, kind: MemberState) -> bytes:
-    return pack(Word.CLAIMS, [StateUpdate(member, incarnation, 0, kind).raw])
+    return pack(Word.STATE_UPDATES, [StateUpdate(member, incarnation, 0, kind).raw])
 
 
 def test_a_report_is_held_back_only_for_a_member_that_refuted_the_last_ones_quickly() -> None:
@@ -114,7 +116,7 @@ def test_a_report_is_held_back_only_for_a_member_that_refuted_the_last_ones_quic
         node.emitted.clear()
         node.receive(report(member, FLAPS, MemberState.DEAD))
         assert (node.pruned == {member}) != waits
-        assert node.sent(Word.CLAIMS), "its subject has to hear of it"
+        assert node.sent(Word.STATE_UPDATES), "its subject has to hear of it"
         node.pass_time(HOLD_TIME)
         assert node.pruned == {member}, "nobody refuted it"
 

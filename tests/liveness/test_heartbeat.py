@@ -267,7 +267,7 @@ def test_bits_beyond_the_list_of_members_mean_nothing() -> None:
     assert node.epochs == [9]
 
 
-WORDS = st.sampled_from([Word.REFRESH, Word.CLAIMS, Word.ACCUSE, Word.MISSED, Word.PING, Word.PONG])
+WORDS = st.sampled_from([Word.REFRESH, Word.STATE_UPDATES, Word.SUSPECT, Word.MISSED, Word.PING, Word.PONG])
 
 
 @settings(max_examples=60, deadline=None)
@@ -333,7 +333,7 @@ def test_a_leader_that_stalls_is_replaced_prunes_nobody_and_leads_again() -> Non
     bench.run(awake - bench.now)
     assert bench.run(HB + 3.0, bench.agree)
     assert {view.leader for view in bench.views.values()} == {leader}
-    assert {subject for _, subject in bench.condemned} == {leader}
+    assert {subject for _, subject in bench.thought_dead} == {leader}
 
 
 def test_nobody_is_pruned_while_many_join_at_once() -> None:
@@ -361,7 +361,7 @@ def test_nobody_is_pruned_while_many_join_at_once() -> None:
         elif observer in bench.cores:
             bench.deliver(observer, changed(seen))
     bench.run(25.0)
-    assert bench.condemned == {}
+    assert bench.thought_dead == {}
 
 
 def remembered(thing: object) -> int:
@@ -381,8 +381,8 @@ def test_members_that_came_and_went_leave_nothing_behind() -> None:
     for epoch in range(1, 30):
         node.receive(refresh(epoch, {epoch: EVERYBODY}), THIRD)
         gone = StateUpdate(THIRD, epoch, epoch, MemberState.DEAD)
-        node.receive(pack(Word.CLAIMS, [gone.raw]), LAST)
-        node.receive(pack(Word.ACCUSE, [THIRD, b"\x02"]), LAST)
+        node.receive(pack(Word.STATE_UPDATES, [gone.raw]), LAST)
+        node.receive(pack(Word.SUSPECT, [THIRD, b"\x02"]), LAST)
         node.receive(Beat(epoch, bytes(8), 1, 0.0).pack(Word.BEAT.value), THIRD)
         node.pass_time(HB / 2)
         node.deliver(changed(only(*all_but(THIRD))))

@@ -152,7 +152,7 @@ def suspected_before_isolation() -> int:
     accused = set[bytes]()
     while not node.core._isolation.is_active:
         node.pass_time(0.1)
-        accused |= {payload for _, payload in node.sent(Word.ACCUSE)}
+        accused |= {payload for _, payload in node.sent(Word.SUSPECT)}
     return len(accused)
 
 
@@ -182,7 +182,7 @@ def test_the_smaller_side_of_a_partition_sees_it_and_keeps_together(seed: int, s
     bench.partition(side)
     others = frozenset(known) - side
     assert bench.run(22.0, lambda: all(bench.silent(key) == others for key in side))
-    within = [(one, other) for one, other in bench.condemned if (one in side) == (other in side)]
+    within = [(one, other) for one, other in bench.thought_dead if (one in side) == (other in side)]
     assert within == [], "nobody thinks a member of its own side dead"
     bench.heal()
     assert bench.run(5.0, bench.agree)

@@ -59,7 +59,7 @@ def test_the_next_leader_gets_the_full_time_when_the_former_is_reported_dead_dur
     node.receive(refresh(1, {1: EVERYBODY}))
     node.pass_time(SILENT_EPOCHS * HB + GRACE - UPDATE_EVERY / 2)
     for dead in (LAST, FIRST):
-        node.receive(pack(Word.CLAIMS, [StateUpdate(dead, 0, 2, MemberState.DEAD).raw]))
+        node.receive(pack(Word.STATE_UPDATES, [StateUpdate(dead, 0, 2, MemberState.DEAD).raw]))
     node.pass_time(SILENT_EPOCHS * HB)
     assert (node.pruned, node.leader) == ({FIRST, LAST}, SECOND)
 
@@ -112,14 +112,14 @@ def test_a_leader_that_a_partition_leaves_with_one_peer_is_given_up_there() -> N
     """The clients of that peer give the leader up too, although they hear nobody else."""
     everybody = members(3, 12)
     leader, peer, _ = everybody.rings.peers
-    clients = everybody.rings.hanging(peer, frozenset())
+    clients = everybody.rings.clients_of(peer, frozenset())
     known = Members.of({key: everybody[key] for key in (*everybody.rings.peers, *clients)})
     bench = Bench(known)
     bench.run((CALM_AFTER_INTERVALS + 2) * HB)
     bench.partition([peer, *clients])
     bench.run(11 * HB)
-    assert not any(by in clients and of == peer for by, of in bench.condemned)
-    assert all((by, leader) in bench.condemned for by in clients)
+    assert not any(by in clients and of == peer for by, of in bench.thought_dead)
+    assert all((by, leader) in bench.thought_dead for by in clients)
 
 
 def test_a_far_client_that_starts_anew_in_calm_times_does_not_give_the_leader_up() -> None:
@@ -131,4 +131,4 @@ def test_a_far_client_that_starts_anew_in_calm_times_does_not_give_the_leader_up
     bench.run((CALM_AFTER_INTERVALS + CALM_INTERVALS + 4) * HB)
     bench.start(client)
     bench.run(8 * HB)
-    assert (client, leader) not in bench.condemned
+    assert (client, leader) not in bench.thought_dead

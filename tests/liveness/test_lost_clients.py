@@ -160,7 +160,7 @@ def test_a_client_among_the_contacts_gets_all_answers_once() -> None:
     node.pass_time(2.5)
     node.receive(pack(Word.PING, []), client)
     node.receive(refresh(2, {2: others}, KNOWN), others[0])
-    node.pass_time(2 * refreshing.WINDOW)
+    node.pass_time(2 * refreshing.BATCH_TIME)
     node.emitted.clear()
     node.pass_time(2.0)
     told = [payload for to, payload in node.sent(Word.REFRESH) if to == client]
@@ -171,7 +171,7 @@ def test_a_restarted_peer_learns_of_deaths_from_a_client_that_it_does_not_watch(
     """The peer has restarted, and only the client is left."""
     upstream = EVERYBODY.rings.upstream(CLIENT)
     peer = next(key for key in PEERS if key not in upstream)
-    claims = pack(Word.CLAIMS, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in PEERS if key != peer])
+    claims = pack(Word.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw for key in PEERS if key != peer])
     nodes = {peer: OneCore(peer, detection=FAST), CLIENT: OneCore(CLIENT, detection=FAST)}
     nodes[CLIENT].receive(claims, peer)
     nodes[CLIENT].pass_time(3.0)
@@ -194,20 +194,20 @@ def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:
     peer, gone, *_ = (key for key in PEERS if key not in rings.upstream(CLIENT))
     claim = StateUpdate(gone, 0, 0, MemberState.DEAD).raw
     node = OneCore(peer, detection=FAST)
-    node.receive(pack(Word.CLAIMS, [claim]), next(key for key in PEERS if key not in (peer, gone)))
+    node.receive(pack(Word.STATE_UPDATES, [claim]), next(key for key in PEERS if key not in (peer, gone)))
     node.pass_time(0.3)
     node.emitted.clear()
     beat = Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value)
     for _ in range(3):
         node.receive(beat, CLIENT)
-    assert [to for to, _ in node.sent(Word.CLAIMS)] == [CLIENT]
+    assert [to for to, _ in node.sent(Word.STATE_UPDATES)] == [CLIENT]
     node.pass_time(0.7)
     node.receive(beat, CLIENT)
-    assert [to for to, _ in node.sent(Word.CLAIMS)].count(CLIENT) == 2
+    assert [to for to, _ in node.sent(Word.STATE_UPDATES)].count(CLIENT) == 2
     node.emitted.clear()
     node.pass_time(0.7)
     node.receive(Beat(0, bytes(8), node.core._states.digest, 0.0).pack(Word.BEAT.value), CLIENT)
-    assert node.sent(Word.CLAIMS) == [], "it knows"
+    assert node.sent(Word.STATE_UPDATES) == [], "it knows"
 
 
 def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:

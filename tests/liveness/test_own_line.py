@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
-from smeg.liveness.own_line import MAX_GAP, MIN_DURATION, OwnLine
+from smeg.liveness.local_health import MAX_GAP, MIN_DURATION, LocalHealth
 from smeg.wire import Word
 from tests.liveness.liveness_bench import HB, Bench, members, received
 from tests.liveness.observing import KNOWN, OWN, SUBJECT, TIMEOUT, Observer
@@ -13,7 +13,7 @@ from tests.liveness.observing import KNOWN, OWN, SUBJECT, TIMEOUT, Observer
 def sure_at(*answered: float) -> list[float]:
     """The times, in tenths of a second, at which a node considers its own line good. `answered`: when it gets
     answers."""
-    line, found = OwnLine(), []
+    line, found = LocalHealth(), []
     for tenth in range(100):
         if tenth / 10 in answered:
             line.pong_received(tenth / 10)
@@ -57,7 +57,7 @@ def pruned_by_two_that_flap() -> set[NodeKey]:
             bench.run(1.0)
             bench.heal()
             bench.run(2.0)
-        found |= {subject for _, subject in bench.condemned if subject in others}
+        found |= {subject for _, subject in bench.thought_dead if subject in others}
     return found
 
 

@@ -92,7 +92,7 @@ def test_a_bad_link_to_a_primary_observer_prunes_nobody_and_costs_little() -> No
     bench.run(10.0)
     before = sum(bench.sent.values())
     bench.run(10.0)
-    assert not bench.condemned
+    assert not bench.thought_dead
     assert (sum(bench.sent.values()) - before) / 10.0 < 1.5 * len(KNOWN) * 6
 
 

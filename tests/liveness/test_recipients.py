@@ -43,7 +43,7 @@ def suspicions() -> float:
     victims = list(bench.known)[::3]
     bench.kill(*victims)
     assert bench.run(8.0, lambda: bench.agree(*victims))
-    return bench.sent[Word.ACCUSE.value] / len(bench.living)
+    return bench.sent[Word.SUSPECT.value] / len(bench.living)
 
 
 def test_many_deaths_cost_each_member_few_suspicions() -> None:
@@ -62,13 +62,13 @@ def sent_to_daemon_down() -> Counter[bytes]:
     """The number of messages, by word, that a node sends in eight seconds to a neighbour whose daemon is down."""
     node = OneCore(SECOND, KNOWN, FAST)
     other = next(key for key in KNOWN.rings.neighbours(SECOND) if key != BESIDE)
-    node.receive(pack(Word.CLAIMS, [StateUpdate(BESIDE, 0, 0, MemberState.DAEMON_DOWN).raw]), other)
+    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(BESIDE, 0, 0, MemberState.DAEMON_DOWN).raw]), other)
     node.pass_time(2 * UPDATE_EVERY)
     node.emitted.clear()
     living = [key for key in KNOWN if key != BESIDE]
     for epoch in range(1, 5):
         node.receive(refresh(epoch, {epoch: living}, KNOWN), other)
-        node.receive(pack(Word.CLAIMS, [StateUpdate(other, epoch, epoch, MemberState.ALIVE).raw]), other)
+        node.receive(pack(Word.STATE_UPDATES, [StateUpdate(other, epoch, epoch, MemberState.ALIVE).raw]), other)
         node.pass_time(2.0)
     return Counter(payload[:1] for to, payload in node.sent() if to == BESIDE)
 

@@ -114,7 +114,7 @@ def test_a_member_that_answers_again_is_excused_for_the_epochs_of_its_absence() 
     epochs."""
     node = OneCore(SECOND)
     run_epochs(node, (5,))
-    node.receive(pack(Word.CLAIMS, [StateUpdate(LAST, 0, 5, MemberState.DEAD).raw]))
+    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(LAST, 0, 5, MemberState.DEAD).raw]))
     run_epochs(node, (6, 7, 8), LAST)
     node.receive(refresh(9, {9: all_but(LAST)}))
     assert node.pruned == {LAST}
@@ -148,13 +148,13 @@ def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytes
 def test_a_client_gets_all_answers_in_time(detection: Detection) -> None:
     bench = Bench(members(10, 15), detection)
     bench.run(8 * detection.interval)
-    assert not bench.condemned
+    assert not bench.thought_dead
 
 
 def test_many_clients_of_few_peers_keep_nobody_from_being_heard() -> None:
     bench = Bench(members(4, 30), SLOW)
     bench.run(25.0)
-    assert bench.condemned == {}
+    assert bench.thought_dead == {}
 
 
 # Nodes that stood still.
@@ -165,10 +165,10 @@ def test_a_node_that_has_stalled_prunes_nobody_for_that_time(seconds: float) -> 
     bench = Bench(members(6), SLOW)
     bench.run(22.0)
     sleeper = list(bench.known)[-1]
-    bench.condemned.clear()
+    bench.thought_dead.clear()
     bench.stop(sleeper, seconds)
     bench.run(seconds + 0.5)
-    assert sleeper not in {observer for observer, _ in bench.condemned}
+    assert sleeper not in {observer for observer, _ in bench.thought_dead}
 
 
 def test_a_stall_shorter_than_the_leaders_time_is_added_to_it() -> None:
@@ -201,7 +201,7 @@ def test_a_node_that_has_stalled_enters_all_epochs_that_began_meanwhile() -> Non
     run_epochs(node, (1,))
     node.now += 60.0
     node.pass_time(0.0)
-    node.receive(pack(Word.CLAIMS, [StateUpdate(LAST, 0, 7, MemberState.DEAD).raw]))
+    node.receive(pack(Word.STATE_UPDATES, [StateUpdate(LAST, 0, 7, MemberState.DEAD).raw]))
     for epoch in range(2, 14):
         node.receive(refresh(epoch, {epoch: all_but(LAST) if epoch < 10 else EVERYBODY}))
     node.pass_time(1.0)

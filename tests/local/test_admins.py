@@ -75,7 +75,7 @@ def test_an_evicted_admin_is_none_and_the_last_one_stays() -> None:
 def test_the_first_admin_is_still_known_after_another_has_changed_what_it_may_do() -> None:
     world, (first, second, third, _) = mesh_of(4)
     second.ask("grant", mesh="demo", node="host1", exit=True, revoke=True)
-    assert world.run(30.0, lambda: not third.dashboard.find("demo").table[first.key].standing.grant.exit)
+    assert world.run(30.0, lambda: not third.dashboard.find("demo").table[first.key].certified.grant.exit)
     assert admins(third) == ["host1", "host2"]
     second.ask("evict", mesh="demo", node="host1")
     assert world.run(30.0, lambda: admins(third) == ["host2"]), "its key went with it"

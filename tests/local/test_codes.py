@@ -12,7 +12,17 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import MESSAGE_BYTES, Inviter, Joiner, read_opening
 from smeg.local.code_words import FIRST, SECOND
-from smeg.local.codes import ATTEMPTS, DEFAULT_PORT, MOST, NUMBERS, Code, Offers, best_place, is_code, parse_code
+from smeg.local.codes import (
+    ATTEMPTS,
+    DEFAULT_PORT,
+    MOST,
+    NUMBERS,
+    ActiveCodes,
+    Code,
+    easiest_endpoint,
+    is_code,
+    parse_code,
+)
 from tests.builders import QUICK
 
 places = st.builds(
@@ -79,7 +89,7 @@ def test_a_file_is_no_code() -> None:
 
 
 def test_a_code_is_void_after_its_time_and_after_three_attempts() -> None:
-    offers = Offers(Random(1).randbytes)
+    offers = ActiveCodes(Random(1).randbytes)
     (first, _), (second, _) = offers.add(b"one", 10.0), offers.add(b"two", 20.0)
     assert offers.next_deadline() == 10.0
     assert [offers.attempt(first, 9.0) is not None for _ in range(ATTEMPTS + 1)] == [True] * ATTEMPTS + [False]
@@ -95,10 +105,10 @@ def test_an_old_code_never_names_a_newer_one(made: list[tuple[bool, int]], wall:
     """This holds even if every code is used up at once, and another process serves the next one."""
     numbers: list[tuple[int, int]] = []
     clock = lambda: wall  # noqa: E731
-    offers = Offers(Random(1).randbytes, clock)
+    offers = ActiveCodes(Random(1).randbytes, clock)
     for anew, pause in made:
         if anew:
-            offers = Offers(Random(1).randbytes, clock)
+            offers = ActiveCodes(Random(1).randbytes, clock)
         number, _ = offers.add(b"token", 0.0)
         assert 0 < number <= NUMBERS
         assert number not in [old for old, at in numbers if wall - at < NUMBERS - MOST]
@@ -108,7 +118,7 @@ def test_an_old_code_never_names_a_newer_one(made: list[tuple[bool, int]], wall:
 
 
 def test_there_can_be_many_valid_codes_but_not_without_end() -> None:
-    offers = Offers(Random(1).randbytes)
+    offers = ActiveCodes(Random(1).randbytes)
     assert len({offers.add(b"token", 10.0)[0] for _ in range(MOST)}) == MOST
     with pytest.raises(LocalError, match="already 64 valid codes"):
         offers.add(b"token", 10.0)
@@ -143,5 +153,5 @@ def test_a_malformed_exchange_message_is_refused(noise: bytes) -> None:
 def test_the_address_that_is_easiest_to_type_is_chosen() -> None:
     given = ["[2001:db8::1]:51820", "192.0.2.1:51820", "gate.example:51820"]
     for count, chosen in ((3, given[2]), (2, given[1]), (1, given[0])):
-        assert best_place([parse_endpoint(each) for each in given[:count]]) == parse_endpoint(chosen)
-    assert best_place([]) is None
+        assert easiest_endpoint([parse_endpoint(each) for each in given[:count]]) == parse_endpoint(chosen)
+    assert easiest_endpoint([]) is None

@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.tokens import Contact
 from smeg.local.contacts import AGAIN, CONTACTS_AFTER, CONTACTS_EVERY, Introduction, StoredContacts
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Saving
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
@@ -27,7 +27,7 @@ OTHERS = [MESH.founder(f"other {number}") for number in range(8)]
 DESK = Desk(MESH.id)
 for each in (OWN, *OTHERS):
     DESK.take(each.documents())
-CONTACTS = tuple(Contact(DESK.members[each.key].standing.curve, ()) for each in OTHERS)
+CONTACTS = tuple(Contact(DESK.members[each.key].certified.curve, ()) for each in OTHERS)
 
 
 def known(count: int) -> Members:
@@ -116,7 +116,7 @@ def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_d
     desk = Desk(MESH.id)
     for node in (OWN, OTHERS[0]):
         desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw])
-    neighbours, saving = Neighbours(OWN.key), Saving(stored(()))
+    neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
     neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
     contacts = StoredContacts(neighbours, saving)
     contacts.members_changed(0.0)
@@ -124,7 +124,7 @@ def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_d
     assert contacts.refresh(Schedule(CONTACTS_AFTER), active=False) == [], "not before the node takes part"
     (written,) = contacts.refresh(Schedule(2 * CONTACTS_AFTER), active=True)
     assert isinstance(written, m.SaveMesh)
-    assert [contact.curve for contact in written.mesh.contacts] == [desk.members[OTHERS[0].key].standing.curve]
+    assert [contact.curve for contact in written.mesh.contacts] == [desk.members[OTHERS[0].key].certified.curve]
     contacts.members_changed(2 * CONTACTS_AFTER)
     later = Schedule(2 * CONTACTS_AFTER)
     assert contacts.refresh(later, active=True) == []
@@ -137,8 +137,8 @@ def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() ->
     desk = Desk(MESH.id)
     for node in (OWN, OTHERS[0]):
         desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
-    curve = desk.members[OTHERS[0].key].standing.curve
-    neighbours, saving = Neighbours(OWN.key), Saving(stored(()))
+    curve = desk.members[OTHERS[0].key].certified.curve
+    neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
     contacts = StoredContacts(neighbours, saving)
     told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
     assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})

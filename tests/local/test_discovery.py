@@ -23,7 +23,7 @@ def heard(*said: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, .
     """The addresses that are agreed on when each of several members reports one of these."""
     discovery = Discovery()
     for number, address in enumerate(said):
-        discovery.hear(bytes([number]), ip_address(address).packed)
+        discovery.add_report(bytes([number]), ip_address(address).packed)
     return discovery.agreed(members, local)
 
 
@@ -55,9 +55,9 @@ def test_one_lying_member_cannot_change_the_agreed_address(
     without, hostile = Discovery(), Discovery()
     for discovery in (without, hostile):
         for number, _ in honest:
-            discovery.hear(bytes([number]), ip_address(TRUE).packed)
+            discovery.add_report(bytes([number]), ip_address(TRUE).packed)
     for lie in lies:
-        hostile.hear(bytes([99]), lie.packed)
+        hostile.add_report(bytes([99]), lie.packed)
         agreed = hostile.agreed(EVERYBODY, ())
         # A liar can prevent an agreement of two members that are not the majority, but its own address is never
         # accepted.
@@ -73,14 +73,14 @@ def test_reports_of_strangers_do_not_count() -> None:
 def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
     discovery = Discovery()
     for number in (1, 2):
-        discovery.hear(bytes([number]), ip_address(TRUE).packed)
+        discovery.add_report(bytes([number]), ip_address(TRUE).packed)
     assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
     for number in (1, 2):
         discovery.forget(bytes([number]))
     assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
-    discovery.hear(bytes([1]), ip_address(LIE).packed)
+    discovery.add_report(bytes([1]), ip_address(LIE).packed)
     assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
-    discovery.hear(bytes([2]), ip_address(LIE).packed)
+    discovery.add_report(bytes([2]), ip_address(LIE).packed)
     assert discovery.agreed(EVERYBODY, ()) == (LIE,)
 
 
@@ -92,24 +92,24 @@ def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
         return sum(discovery.ask_another(EVERYBODY, (LOCAL,)) for _ in range(10 * ASKED))
 
     assert asked() == 0
-    discovery.hear(b"\1", ip_address(LOCAL).packed)
+    discovery.add_report(b"\1", ip_address(LOCAL).packed)
     assert asked() == 0, "it is this host's own"
-    discovery.hear(b"\1", ip_address(TRUE).packed)
+    discovery.add_report(b"\1", ip_address(TRUE).packed)
     assert asked() == ASKED
-    discovery.hear(b"\2", ip_address(TRUE).packed)
+    discovery.add_report(b"\2", ip_address(TRUE).packed)
     assert asked() == 0, "two agree"
-    discovery.hear(b"\1", ip_address(LIE).packed)
+    discovery.add_report(b"\1", ip_address(LIE).packed)
     assert asked() == ASKED
-    discovery.hear(b"\2", ip_address(LIE).packed)
+    discovery.add_report(b"\2", ip_address(LIE).packed)
     assert asked() == 0
-    discovery.hear(b"\1", ip_address(TRUE).packed)
+    discovery.add_report(b"\1", ip_address(TRUE).packed)
     assert asked() == ASKED, "it may have moved back"
 
 
 def test_the_number_of_reports_is_bounded() -> None:
     discovery = Discovery()
     for number in range(10 * KEPT):
-        discovery.hear(number.to_bytes(4, "big"), ip_address(TRUE).packed)
+        discovery.add_report(number.to_bytes(4, "big"), ip_address(TRUE).packed)
     assert len(discovery._reports) == KEPT
 
 

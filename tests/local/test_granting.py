@@ -17,8 +17,8 @@ from smeg.documents.keys import node_key
 from smeg.errors import LocalError
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
+from smeg.local.directory import MemberDirectory
 from smeg.local.granting import changed_grant
-from smeg.local.neighbours import Neighbours
 from smeg.local.renewing import LABEL, Renewing
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -60,7 +60,7 @@ def test_a_granted_right_lasts_until_it_is_revoked(before: Grant, prefix: IPv6Ne
 def may(host: Host, node: str) -> tuple[str, list[str], bool]:
     """The rights of a member, as another host sees them."""
     member = next(each for each in host.dashboard.find("demo").table.values() if each.record.name == node)
-    allowed = member.standing.grant
+    allowed = member.certified.grant
     return member.role.value, [str(prefix) for prefix in allowed.prefixes], allowed.exit
 
 
@@ -108,8 +108,8 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     root, papers = node_key(mesh.root), tuple(admin.certificates)
     stored = StoredMesh(mesh.id, "home", root, "wg0", 51820, admin.wireguard, papers, admin_seed=mesh.admin_seed)
 
-    def started() -> tuple[Neighbours, Renewing]:
-        neighbours = Neighbours(admin.key, "home")
+    def started() -> tuple[MemberDirectory, Renewing]:
+        neighbours = MemberDirectory(admin.key, "home")
         authority = Authority(stored, VERIFIER, lambda count: secret("entropy").reveal()[:count], lambda: WALL)
         return neighbours, Renewing(neighbours, authority, Admins(neighbours, authority))
 
@@ -117,7 +117,7 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
         return renewing.annex_body() if renewing.check(Schedule(now)) else None
 
     member = desk.members[peer.key]
-    first, as_exit = member.standing.grant, replace(member.standing.grant, exit=True)
+    first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
     members = m.MembersChanged(mesh.id, 1, desk.members)
     neighbours, renewing = started()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import Host
-from smeg.answers.mesh_view import find_places
+from smeg.answers.mesh_view import find_memberships
 from smeg.names.index import MeshNames
 from tests.local.worlds import UntracedWorld
 
@@ -37,7 +37,7 @@ def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
     assert all(led_to(host, founder.name) == {founder.name} for host in world.hosts)
     # Commands that only read find the same host.
     view = late.dashboard.find("demo")
-    assert find_places({view.id: view}, "web") == [(view, older.key)]
+    assert find_memberships({view.id: view}, "web") == [(view, older.key)]
     newcomer.crash()
     newcomer.start()
     older.crash()

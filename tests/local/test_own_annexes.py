@@ -30,7 +30,7 @@ NODE = MESH.founder()
 DESK = Desk(MESH.id)
 DESK.take(NODE.documents())
 MEMBER = DESK.members[NODE.key]
-STANDING = MEMBER.standing
+STANDING = MEMBER.certified
 
 
 class Author:
@@ -58,10 +58,10 @@ class Author:
         self.record.resume_without_record(random)
         self.own = OwnAnnexes(MESH.id, NODE.identity, self.record)
         self.write_record()
-        self.record.see(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
+        self.record.adapt_to_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
         self.write_record()
-        self.own.see(self.elsewhere.said(NODE.key))
-        self.disk += self.elsewhere.said(NODE.key)
+        self.own.merge_known(self.elsewhere.sorted_annexes(NODE.key))
+        self.disk += self.elsewhere.sorted_annexes(NODE.key)
 
     def write_record(self) -> None:
         document = self.record.revise()
@@ -71,8 +71,8 @@ class Author:
             self.elsewhere.add(self.records[-1])
 
     def want(self, bodies: Mapping[str, bytes]) -> list[Annex]:
-        kept = {label: body for label, body in self.standing.items() if bodies.get(label) == body}
-        written = [read_annex(read(raw)) for raw in self.own.want(bodies)]
+        kept = {label: body for label, body in self.certified.items() if bodies.get(label) == body}
+        written = [read_annex(read(raw)) for raw in self.own.set_wanted(bodies)]
         for annex in written:
             self.disk.append(annex)
             self.counters.append(annex.counter)
@@ -82,9 +82,9 @@ class Author:
         return written
 
     @property
-    def standing(self) -> dict[str, bytes]:
+    def certified(self) -> dict[str, bytes]:
         """The bodies of the annexes that are valid elsewhere, by label."""
-        return {annex.label: annex.body for annex in self.elsewhere.said(NODE.key) if annex.body}
+        return {annex.label: annex.body for annex in self.elsewhere.sorted_annexes(NODE.key) if annex.body}
 
 
 BODIES = st.dictionaries(st.sampled_from([f"label {n}" for n in range(12)]), st.sampled_from([b"a", b"b"]), max_size=12)
@@ -109,11 +109,11 @@ def test_the_wanted_annexes_survive_restarts_lost_disks_and_floors(
                     author.write_record()
                 case dict():
                     author.want(event)
-                    assert author.standing == event
+                    assert author.certified == event
                     assert author.want(event) == [], "said once"
         author.write_record()
     wanted = [event for event in events if isinstance(event, dict)]
-    assert author.standing == (wanted[-1] if wanted else {})
+    assert author.certified == (wanted[-1] if wanted else {})
     if "loss" not in events:
         assert len(set(author.counters)) == len(author.counters), "no counter is given twice"
 
@@ -131,13 +131,13 @@ def test_many_withdrawals_raise_the_floor_and_leave_nothing_but_what_stands() ->
         author.want({"stays": b"1", f"label {number}": b"1"})
     author.want({"stays": b"1"})
     assert not author.record.has_news()
-    assert len(author.elsewhere.said(NODE.key)) == 1 + MAX_WITHDRAWN
+    assert len(author.elsewhere.sorted_annexes(NODE.key)) == 1 + MAX_WITHDRAWN
     author.want({"stays": b"1", "last": b"1"})
     author.want({"stays": b"1"})
     assert author.record.has_news()
     author.write_record()
     assert author.records[-1].floor > 0
-    assert [annex.label for annex in author.elsewhere.said(NODE.key)] == ["stays"]
+    assert [annex.label for annex in author.elsewhere.sorted_annexes(NODE.key)] == ["stays"]
     author.start()
     assert author.want({"stays": b"1"}) == []
 
@@ -147,10 +147,10 @@ def test_all_that_stands_may_change_at_once() -> None:
     for generation in range(4):
         wanted = {f"{generation}/{number}": b"said" for number in range(MOST)}
         author.want(wanted)
-        assert author.standing == wanted
-        assert len(author.elsewhere.said(NODE.key)) <= MAX_ANNEXES
+        assert author.certified == wanted
+        assert len(author.elsewhere.sorted_annexes(NODE.key)) <= MAX_ANNEXES
     author.write_record()
-    assert len(author.elsewhere.said(NODE.key)) == MOST
+    assert len(author.elsewhere.sorted_annexes(NODE.key)) == MOST
 
 
 def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_published() -> None:
@@ -158,7 +158,7 @@ def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_publi
     author.want({"grows": b"small", "other": b"1"})
     for _ in range(2):
         author.want({"grows": bytes(8000), "other": b"2"})
-    assert author.standing == {"other": b"2"}
+    assert author.certified == {"other": b"2"}
     assert [problem.code for problem in author.own.problems] == ["annex-too-large"]
 
 
@@ -192,14 +192,14 @@ OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
 
 def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
     made, _ = advertisements(OLD)
-    made.hear(known(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
+    made.update(known(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
     assert made.due() is None
     assert made.revise(1000.0) == ()
 
 
 def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> None:
     made, record = advertisements(OLD)
-    made.hear(ADVERTISED, 0.5)
+    made.update(ADVERTISED, 0.5)
     assert made.due() == AFTER_START
     assert made.revise(AFTER_START - 0.1) == ()
     assert labels(made.revise(AFTER_START)) == {OLD.label: False, f"offer:{PREFIX}": True}
@@ -209,9 +209,9 @@ def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> No
 
 def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
-    made.hear(ADVERTISED, 5.0)
+    made.update(ADVERTISED, 5.0)
     assert labels(made.revise(5.0)) == {f"offer:{PREFIX}": True}
-    made.hear(NOTHING, 5.01)
+    made.update(NOTHING, 5.01)
     assert made.due() == pytest.approx(5.0 + APART)
     assert made.revise(5.05) == ()
     assert labels(made.revise(5.0 + APART)) == {f"offer:{PREFIX}": False}
@@ -219,11 +219,11 @@ def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
 
 def test_an_unchanged_offer_is_not_published_again() -> None:
     made, _ = advertisements()
-    made.hear(ADVERTISED, 0.0)
+    made.update(ADVERTISED, 0.0)
     documents = made.revise(0.0)
-    made.hear(known(*(read_annex(read(raw)) for raw in documents)), 0.1)
+    made.update(known(*(read_annex(read(raw)) for raw in documents)), 0.1)
     assert made.due() is None
-    made.hear(ADVERTISED, 1.0)
+    made.update(ADVERTISED, 1.0)
     assert made.revise(1.0) == ()
 
 
@@ -232,11 +232,11 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     made = OwnAdvertisements(MESH.id, NODE.key, NODE.identity)
     record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STANDING)
     if early:
-        made.hear(known(OLD), 0.0)
+        made.update(known(OLD), 0.0)
     made.begin(record, (), 0.0)
-    made.hear(ADVERTISED, 0.0)
+    made.update(ADVERTISED, 0.0)
     made.revise(0.0)
-    made.hear(known(OLD), 1.0)
+    made.update(known(OLD), 1.0)
     assert made.due() == (AFTER_START if early else 1.0 + AFTER_SURPRISE)
     withdrawn = labels(made.revise(10.0))
     assert withdrawn[OLD.label] is False
@@ -245,7 +245,7 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
 
 def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made, _ = advertisements()
-    made.hear(
+    made.update(
         m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)}), 0.0
     )
     assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
@@ -259,7 +259,7 @@ def test_more_than_there_is_room_for_is_said_once_and_the_rest_is_published() ->
     paths = (MeshPath((Hop("", NODE.key, 0, 3),)),)
     codes: list[str] = []
     for turn in (0, 1):
-        made.hear(
+        made.update(
             m.AdvertisementsChanged(
                 MESH.id, 3 + turn, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}
             ),

@@ -25,7 +25,7 @@ from smeg.local.reachability import (
     missing_protocols,
     outcome,
 )
-from smeg.local.settings import MeshSettings, Wish
+from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
@@ -254,7 +254,9 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
 def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_one(
     own: list[str], translated: str, first: str
 ) -> None:
-    settings = MeshSettings("one", Wish.AUTO, tuple(Endpoint(host, 51800) for host in own), translated=translated)
+    settings = MeshSettings(
+        "one", RoleSetting.AUTO, tuple(Endpoint(host, 51800) for host in own), translated=translated
+    )
     said = settings.own_record(Role.PEER, 51820)
     assert (said.gossip[0], said.wireguard[0]) == (Endpoint(first, 51800), Endpoint(first, 51820))
     assert {place.host for place in said.gossip} == {*own, first}

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import read_annex, seal_annex
-from smeg.documents.card import Card
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
+from smeg.documents.profile import NodeProfile
 from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.tokens import Contact
-from smeg.local.authority import found
+from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
 from smeg.local.settings import Keys, MeshSettings, Origin
 from smeg.model.static_clients import StaticClient, body
@@ -28,11 +28,11 @@ MESH = "home"
 IDENTITY, CURVE, WIREGUARD = secret("restored"), secret("restored curve"), secret("restored wireguard")
 NODE = node_key(IDENTITY)
 HERE = (Endpoint("192.0.2.1", 51800),)
-STORED = found(MESH, IDENTITY, CURVE, WIREGUARD, "smeg-home", 51820, lambda size: bytes(range(size)), WALL)
+STORED = create_mesh(MESH, IDENTITY, CURVE, WIREGUARD, "smeg-home", 51820, lambda size: bytes(range(size)), WALL)
 READY = m.DeviceReady(STORED.id, "smeg-home", "dry-run", 51820)
 
 
-def record(counter: int, card: Card) -> bytes:
+def record(counter: int, card: NodeProfile) -> bytes:
     """A record as this node writes it, on the day of the backup or later."""
     said = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), card=card)
     credential = VERIFIER.read(STORED.admission[-1]).document.hash  # type: ignore[union-attr]
@@ -85,9 +85,11 @@ class Played:
 def test_the_first_record_after_a_start_outranks_all_that_others_know(
     on_disk: int, elsewhere: int, heard_before_the_device_is_ready: bool
 ) -> None:
-    stored = replace(STORED, documents=(*STORED.admission, record(on_disk, Card("backup"))), card=Card("backup"))
+    stored = replace(
+        STORED, documents=(*STORED.admission, record(on_disk, NodeProfile("backup"))), card=NodeProfile("backup")
+    )
     node = Played(stored)
-    heard = known(record(elsewhere, Card("later")))
+    heard = known(record(elsewhere, NodeProfile("later")))
     for at, message in enumerate((heard, READY) if heard_before_the_device_is_ready else (READY, heard)):
         node.hear(message, float(at))
         for now in (at + 0.1, at + 0.2, at + 40.0, at + 40.1):
@@ -100,8 +102,8 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
 
 @pytest.mark.parametrize("others_answer", [True, False])
 def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_answer: bool) -> None:
-    before, phone = record(3, Card("backup")), StaticClient("phone", bytes(range(32)), WALL + 1000)
-    stored = replace(STORED, documents=(*STORED.admission, before), card=Card("backup"), restored=5, stale=True)
+    before, phone = record(3, NodeProfile("backup")), StaticClient("phone", bytes(range(32)), WALL + 1000)
+    stored = replace(STORED, documents=(*STORED.admission, before), card=NodeProfile("backup"), restored=5, stale=True)
     stored = replace(stored, contacts=(Contact(bytes(range(32)), HERE),))
     node = Played(stored)
     node.hear(READY, 0.0)
@@ -109,7 +111,7 @@ def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_
     assert all(each.counter <= 3 for each in node.said), "it waits for what the others know"
     if others_answer:
         node.hear(annexes(static=body([phone])), 0.6)
-        node.hear(known(record(7, Card("later"))), 0.7)
+        node.hear(known(record(7, NodeProfile("later"))), 0.7)
     for now in (2.0, 3.0, 20.0, 30.0):
         node.hear(m.Tick(), now)
     newest = max(node.said, key=lambda each: each.order)
@@ -120,7 +122,7 @@ def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_
 
 
 def test_a_machine_ends_its_membership_when_its_backup_was_restored_on_another() -> None:
-    node = Played(replace(STORED, documents=(*STORED.admission, record(3, Card()))))
+    node = Played(replace(STORED, documents=(*STORED.admission, record(3, NodeProfile()))))
     node.hear(READY, 0.0)
     node.hear(m.Tick(), 1.0)
     node.hear(annexes(restored=b"5"), 2.0)

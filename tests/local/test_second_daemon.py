@@ -18,7 +18,7 @@ MESH = MadeMesh("twice")
 NODE = MESH.founder()
 DESK = Desk(MESH.id)
 DESK.take(NODE.documents())
-STANDING = DESK.members[NODE.key].standing
+STANDING = DESK.members[NODE.key].certified
 
 
 def codes(second: SecondDaemon, now: float) -> list[str]:
@@ -86,13 +86,13 @@ def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
     desk = Desk(MESH.id)
     desk.take(NODE.documents())
     one, other = Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")
-    one.writer.see(desk.members)
+    one.writer.adapt_to_members(desk.members)
     one.say(desk)
-    assert not one.writer.see(desk.members), "that is its own word"
-    assert other.writer.see(desk.members), "newer than what it knows of itself"
-    assert not other.writer.see(desk.members), "once"
+    assert not one.writer.adapt_to_members(desk.members), "that is its own word"
+    assert other.writer.adapt_to_members(desk.members), "newer than what it knows of itself"
+    assert not other.writer.adapt_to_members(desk.members), "once"
     other.say(desk)
-    assert one.writer.see(desk.members)
+    assert one.writer.adapt_to_members(desk.members)
     one.say(desk)
     assert desk.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
 
@@ -103,9 +103,9 @@ def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool)
     desk.take(NODE.documents())
     both = [Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")]
     for one in both:
-        one.writer.see(desk.members)
+        one.writer.adapt_to_members(desk.members)
     for one in both if first else reversed(both):
         one.say(desk)
     assert both[0].writer.counter == both[1].writer.counter
-    assert sorted(one.writer.see(desk.members) for one in both) == [False, True]
+    assert sorted(one.writer.adapt_to_members(desk.members) for one in both) == [False, True]
     assert sorted(one.writer.has_news() for one in both) == [False, True]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.local.standing import OwnStanding
+from smeg.local.membership_alarms import OwnStanding
 from tests.builders import DAY, WALL
 
 

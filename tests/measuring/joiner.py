@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from scenarios.simulated.papers import GOSSIP_PORT, Papers
+from scenarios.simulated.mesh_documents import GOSSIP_PORT, Papers
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public

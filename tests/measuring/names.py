@@ -19,7 +19,7 @@ from ipaddress import IPv6Address
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from scenarios.simulated.papers import Papers
+from scenarios.simulated.mesh_documents import Papers
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import new_secret, node_key, x25519_public
@@ -50,8 +50,8 @@ def serve(count: int, ready: Connection) -> None:
     ledger = Ledger(papers.mesh.id, Verifier())
     ledger.take(documents, wall)
     zone = Zone([HERE], lambda: 0)
-    zone.hear(m.MeshStarted(papers.mesh.id, MESH, "", ""))
-    zone.hear(m.MembersChanged(papers.mesh.id, 1, ledger.roster.members))
+    zone.update(m.MeshStarted(papers.mesh.id, MESH, "", ""))
+    zone.update(m.MembersChanged(papers.mesh.id, 1, ledger.roster.members))
     responder, server = Responder(zone), DnsServer(HERE, 0)
     ready.send(server.port)
     while True:

@@ -21,7 +21,7 @@ from functools import partial
 from types import TracebackType
 from typing import Self
 
-from scenarios.simulated.papers import GOSSIP_PORT
+from scenarios.simulated.mesh_documents import GOSSIP_PORT
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.tokens import Contact
 from smeg.edges.gossip.routers import Limits

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.documents.admin_documents import root_certificate, seal_admin_change, seal_admin_removal
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_ADMITTED
 from smeg.documents.removes import seal_evict
-from smeg.documents.rulings import root_certificate, seal_admin_change, seal_admin_removal
 from smeg.documents.signing import encode
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict

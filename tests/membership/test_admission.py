@@ -8,9 +8,9 @@ from itertools import permutations
 
 import pytest
 
+from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
 from smeg.documents.keys import Secret, possession, x25519_public
-from smeg.documents.rulings import root_certificate, seal_admin_change
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, Ended

@@ -189,7 +189,7 @@ def test_of_each_label_the_newest_counts_if_it_is_above_the_floor_and_among_the_
                 known = newest.get(said.label)
                 newest[said.label] = said if known is None or said.order > known.order else known
         kept = sorted(newest.values(), key=lambda annex: annex.order)[-FEW:]
-        assert {annex.hash for annex in made.said(node.key)} == {annex.hash for annex in kept}
+        assert {annex.hash for annex in made.sorted_annexes(node.key)} == {annex.hash for annex in kept}
         assert (node.key in made.annexes) == bool(kept)
 
 
@@ -237,9 +237,9 @@ def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
     made = Replica()
     for document in (GUEST.annex("x", 2), GUEST.annex("x", 3, b""), GUEST.annex("x", 2)):
         made.attach(annex_of(document))
-    assert [annex.body for annex in made.said(GUEST.key)] == [b""]
+    assert [annex.body for annex in made.sorted_annexes(GUEST.key)] == [b""]
     made.add(record_of(standing_at(GUEST, 5, 4)))
-    assert made.said(GUEST.key) == []
+    assert made.sorted_annexes(GUEST.key) == []
     assert made.attach(annex_of(GUEST.annex("x", 2))) is Outcome.OLDER
 
 
@@ -295,7 +295,7 @@ def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> Non
     assert made.take([GUEST.annex("x", MAX_AHEAD + 1).raw]).annexes, "a step may be as large as that"
     made.take([GUEST.record(MAX_AHEAD + 2).raw])
     assert made.members[GUEST.key].record.counter == MAX_AHEAD + 2
-    assert len(made.replica.said(GUEST.key)) == 1
+    assert len(made.replica.sorted_annexes(GUEST.key)) == 1
 
 
 def test_two_annexes_with_one_counter_are_reported_once_and_the_lower_hash_wins_in_any_order() -> None:
@@ -304,7 +304,7 @@ def test_two_annexes_with_one_counter_are_reported_once_and_the_lower_hash_wins_
         made = desk()
         alarms = [problem.code for document in (*order, *order) for problem in made.take([document.raw]).alarms]
         assert alarms == ["double-counter"]
-        assert [annex.hash for annex in made.replica.said(GUEST.key)] == [min(twin.hash for twin in twins)]
+        assert [annex.hash for annex in made.replica.sorted_annexes(GUEST.key)] == [min(twin.hash for twin in twins)]
 
 
 def test_annexes_below_a_new_floor_are_obsolete() -> None:
@@ -314,7 +314,7 @@ def test_annexes_below_a_new_floor_are_obsolete() -> None:
     made.take([document.raw for document in (*old, new)])
     record = GUEST.record(6, OwnRecord("guest", floor=4))
     assert set(made.take([record.raw]).obsolete) == {old[1].hash, GUEST.record().hash}
-    assert [annex.raw for annex in made.replica.said(GUEST.key)] == [new.raw]
+    assert [annex.raw for annex in made.replica.sorted_annexes(GUEST.key)] == [new.raw]
 
 
 def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_author_nor_others() -> None:
@@ -326,7 +326,7 @@ def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_au
     assert made.ledger.take([FOUNDER.annex("x", 2).raw, GUEST.record(2).raw], WALL, 1.0).annexes
     assert made.members[GUEST.key].record.counter == 2
     made.ledger.take([flood[-1]], WALL, 2.0)
-    assert [annex.raw for annex in made.replica.said(GUEST.key)] == [flood[-1]]
+    assert [annex.raw for annex in made.replica.sorted_annexes(GUEST.key)] == [flood[-1]]
 
 
 def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
@@ -338,7 +338,7 @@ def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
         made.ledger.take([raw], WALL, 1.0)
     assert made.intake.refused == {"author-rate": len(flood) - 5}
     made.ledger.take([flood[-1]], WALL, 2.0)
-    assert [annex.raw for annex in made.replica.said(GUEST.key)] == [flood[-1]]
+    assert [annex.raw for annex in made.replica.sorted_annexes(GUEST.key)] == [flood[-1]]
 
 
 @pytest.mark.parametrize("evicted", [True, False])
@@ -366,7 +366,7 @@ def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
     again = MESH.joined("guest", MESH.invite("again"), FOUNDER, serial=2)
     made.take([*again.certificates, again.record(5, OwnRecord("guest", floor=5)).raw])
     made.take([GUEST.annex("x", 2).raw, GUEST.annex("x", 6).raw])
-    assert [annex.counter for annex in made.replica.said(GUEST.key)] == [6]
+    assert [annex.counter for annex in made.replica.sorted_annexes(GUEST.key)] == [6]
 
 
 @QUICK
@@ -403,7 +403,7 @@ def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk
     made = desk()
     documents = [GUEST.annex(f"label {counter}", counter) for counter in range(2, 20)]
     taken = made.take([document.raw for document in documents])
-    kept = [annex.raw for annex in made.replica.said(GUEST.key)]
+    kept = [annex.raw for annex in made.replica.sorted_annexes(GUEST.key)]
     assert kept == [document.raw for document in documents[-FEW:]]
     assert [annex.raw for annex in taken.annexes] == kept
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
-from smeg.documents.card import BLANK
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import BLANK
 from smeg.model.members import Members
 from smeg.model.static_clients import LABEL, StaticClient, body
 from smeg.names.zone import Target, Zone, reverse_name
@@ -60,7 +60,7 @@ def zone_with(
 
 def tell(zone: Zone, said: Said) -> None:
     annexes = {key: {LABEL: annex(HOME.id, key, LABEL, body(clients))} for key, clients in said.items()}
-    zone.hear(m.AnnexesChanged(HOME.id, 1, annexes))
+    zone.update(m.AnnexesChanged(HOME.id, 1, annexes))
 
 
 def found(zone: Zone, name: str) -> set[IPv6Address]:
@@ -119,10 +119,10 @@ def test_a_device_has_its_name_until_its_time_is_over_or_its_peer_is_gone() -> N
     assert found(zone, "phone")
     assert found(zone, "printer")
     version = zone.version
-    zone.look()
+    zone.remove_expired()
     assert zone.version == version
     wall[0] += 5
-    zone.look()
+    zone.remove_expired()
     assert not found(zone, "phone")
     assert zone.version > version
     show(zone, Members.of({one: everybody[one]}))

@@ -82,7 +82,7 @@ def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified(
             desk.take(documents)
         assert desk.verifier.verified == verified + 1
     assert desk.replica.records[FOUNDER.key].document.raw == records[-1]
-    assert [annex.raw for annex in desk.replica.said(FOUNDER.key)] == [annexes[-1]]
+    assert [annex.raw for annex in desk.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
 
 
 def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_not() -> None:

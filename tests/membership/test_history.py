@@ -11,7 +11,7 @@ import orjson
 import pytest
 
 from scenarios.simulated.simulation import Host
-from smeg.cli.history import verified
+from smeg.cli.history import verify_history
 from smeg.documents.keys import base64, from_base64
 from smeg.documents.removes import Remove
 from smeg.documents.verifier import Verifier
@@ -89,13 +89,13 @@ def test_the_history_is_verified_without_a_daemon(
     told: tuple[Mapping[str, Any], list[Happened]], tmp_path: Path
 ) -> None:
     answer, _ = told
-    read = verified(write(tmp_path / "all", answer, answer["documents"]), answer["mesh"][:8])
+    read = verify_history(write(tmp_path / "all", answer, answer["documents"]), answer["mesh"][:8])
     assert read == {**{name: value for name, value in answer.items() if name != "documents"}, "invalid": 0}
     with pytest.raises(LocalError, match="is about the mesh"):
-        verified(tmp_path / "all", "another")
+        verify_history(tmp_path / "all", "another")
     (tmp_path / "none").write_text('{"smegmesh": "root key"}')
     with pytest.raises(LocalError, match="is not the history"):
-        verified(tmp_path / "none", None)
+        verify_history(tmp_path / "none", None)
 
 
 def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
@@ -108,9 +108,9 @@ def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
     leave = next(text for text in removes if b'"action":"leave"' in from_base64(text))
     for left_out in (evict, leave):
         less = write(tmp_path / "less", answer, [text for text in documents if text != left_out])
-        assert verified(less, None)["missing"] == 1
+        assert verify_history(less, None)["missing"] == 1
     forged = base64(from_base64(evict).replace(b"stolen", b"broken"))
-    found = verified(
+    found = verify_history(
         write(tmp_path / "forged", answer, [forged if each == evict else each for each in documents]), None
     )
     assert (found["missing"], found["invalid"]) == (1, 1)

@@ -40,7 +40,7 @@ def same(one: Desk, other: Desk) -> None:
         assert one.roster.get(node) == one.members.get(node)
         assert one.roster.verdict(node, WALL) == other.roster.verdict(node, WALL)
     for key in universe().by_credential():
-        assert one.chain.standing(key) == other.chain.standing(key)
+        assert one.chain.certified(key) == other.chain.certified(key)
     for label, uses in (("one", 1), ("three", 3), ("late", 9)):
         invite = universe().mesh.invite(label, uses).document.hash
         assert one.chain.users(invite) == other.chain.users(invite)
@@ -166,7 +166,7 @@ def test_certificates_that_were_renewed_are_forgotten_unless_somebody_rests_on_t
         made.take(renewed.documents(counter=year + 2))
         assert len(made.chain) == known + 1, "the guest still rests on the first one"
     taken = made.take(MESH.renewed(guest).documents(counter=2))
-    assert made.chain.standing(node.credential) is made.chain.standing(guest.credential) is None
+    assert made.chain.certified(node.credential) is made.chain.certified(guest.credential) is None
     assert {node.credential, guest.credential} <= set(taken.obsolete)
     assert set(made.members) == {FOUNDER.key, node.key, guest.key}
 

@@ -24,7 +24,7 @@ def test_slow_lines_are_told_once_and_what_is_expected_of_others_is_the_fastest(
     switchboard = Switchboard()
     times = LineTimes(switchboard)
     known = members()
-    near, far = (known.members[node.key].standing for node in (NEAR, FAR))
+    near, far = (known.members[node.key].certified for node in (NEAR, FAR))
 
     times.measured(far.curve, SLOW_LINE)
     assert times.changes() == [], "of no mesh"

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.membership.namesakes import first_named
+from smeg.membership.name_conflicts import name_keepers
 from smeg.model.members import Members
 from smeg.names.index import MeshNames
 from tests.builders import QUICK, Desk, MadeMesh
@@ -22,7 +22,7 @@ def members(before: list[set[int]], name: str = "web") -> Members:
     record."""
     desk = Desk(HOME.id)
     for node, earlier in zip(NODES, before, strict=False):
-        own = OwnRecord(name, namesakes=tuple(sorted(NODES[one].key for one in earlier)))
+        own = OwnRecord(name, earlier_holders=tuple(sorted(NODES[one].key for one in earlier)))
         desk.take([*node.certificates, node.record(1, own).raw])
     return Members.of(dict(desk.members.items()))
 
@@ -60,7 +60,7 @@ def test_the_address_of_the_first_has_its_name_and_that_of_another_its_id() -> N
 def test_a_name_leads_to_somebody_whatever_records_say_and_in_whatever_order(before: list[set[int]], random) -> None:  # type: ignore[no-untyped-def]
     everybody = members(before)
     keys: list[NodeKey] = list(everybody)
-    found = first_named(everybody, keys)
+    found = name_keepers(everybody, keys)
     assert found
     random.shuffle(keys)
-    assert sorted(first_named(everybody, keys)) == sorted(found)
+    assert sorted(name_keepers(everybody, keys)) == sorted(found)

@@ -8,8 +8,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.attendance import KEY_PREFIX_BYTES, MAX_NAMED, Attendance, read_attendance
 from smeg.documents.keys import NodeKey
+from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_NAMED, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
 from tests.builders import DAY, QUICK, WALL, Desk, MadeMesh, Node, grant
@@ -26,8 +26,8 @@ ALL = {node.key for node in MEMBERS}
 
 def saying(node: Node, day: int, seen: dict[NodeKey, int]) -> list[bytes]:
     """The documents of a node that was always there. Its record says which members it has seen, and on which day."""
-    attendance = Attendance(day, TODAY - 900, {key[:KEY_PREFIX_BYTES]: at for key, at in seen.items()})
-    return [*node.certificates, node.record(1, OwnRecord(node.label, attendance=attendance.packed())).raw]
+    attendance = PresenceReport(day, TODAY - 900, {key[:KEY_PREFIX_BYTES]: at for key, at in seen.items()})
+    return [*node.certificates, node.record(1, OwnRecord(node.label, presence_report=attendance.packed())).raw]
 
 
 def all_say(away: Node, since: int, odd: Node | None = None, ahead: int = 0, lies: bool = False) -> list[list[bytes]]:
@@ -87,7 +87,7 @@ def test_a_guest_ends_with_its_certificate() -> None:
 
 @given(st.binary(max_size=4 + 13 * 10))
 def test_a_malformed_attendance_is_ignored(packed: bytes) -> None:
-    found = read_attendance(packed)
+    found = read_presence_report(packed)
     fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_NAMED
     assert (found is not None) == fits
 

@@ -11,11 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_address
+from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Eviction, Leave, Remove
-from smeg.documents.rulings import root_certificate, seal_admin_change
 from smeg.membership.roster import Roster, Verdict
 from tests.builders import DAY, QUICK, VERIFIER, WALL, Desk, MadeMesh, Node, grant, universe
 

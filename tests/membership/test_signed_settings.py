@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.rulings import root_certificate, seal_admin_change
+from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.signed_settings import LONGEST, PART, newest, seal_setting
 from smeg.membership.history import entries
 from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh

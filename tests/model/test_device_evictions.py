@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
-from smeg.documents.card import BLANK
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.profile import BLANK
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.local.static_clients import OwnDevices
@@ -152,9 +152,9 @@ def test_its_own_devices_are_forgotten_once_and_others_stay() -> None:
     own = OwnDevices(HOME.id, lambda: WALL)
     clients = (PHONE, LAPTOP)
     assert own.left(clients) == clients
-    own.hear(m.MembersChanged(HOME.id, 1, everybody))
+    own.update(m.MembersChanged(HOME.id, 1, everybody))
     gone = annexes({one: {STATIC: body(clients)}, two: {LABEL: signed_by(HOME, frozenset({PHONE.wireguard}))}})
-    own.hear(m.AnnexesChanged(HOME.id, 1, gone))
+    own.update(m.AnnexesChanged(HOME.id, 1, gone))
     assert own.left(clients) == (LAPTOP,)
     assert own.left((LAPTOP,)) == (LAPTOP,)
     assert own.find("phone") is None
@@ -165,13 +165,13 @@ def test_evictions_of_devices_that_no_peer_has_make_room_for_new_ones() -> None:
     everybody = members([("one", BLANK)])
     (one,) = everybody
     own = OwnDevices(HOME.id, lambda: WALL)
-    own.hear(m.MembersChanged(HOME.id, 1, everybody))
+    own.update(m.MembersChanged(HOME.id, 1, everybody))
     many = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MAX_EVICTED + 1)]
     before = frozenset(client.wireguard for client in many)
-    own.hear(m.AnnexesChanged(HOME.id, 1, annexes({one: {STATIC: body(many[:3])}})))
+    own.update(m.AnnexesChanged(HOME.id, 1, annexes({one: {STATIC: body(many[:3])}})))
     assert own.evicting(NOBODY, PHONE) == {PHONE.wireguard}
     assert own.evicting(before, PHONE) == {PHONE.wireguard, *(client.wireguard for client in many[:3])}
-    own.hear(m.AnnexesChanged(HOME.id, 2, annexes({one: {STATIC: body(many)}})))
+    own.update(m.AnnexesChanged(HOME.id, 2, annexes({one: {STATIC: body(many)}})))
     with pytest.raises(LocalError) as caught:
         own.evicting(before, PHONE)
     assert caught.value.problem.code == "too-many-evicted"

@@ -19,7 +19,7 @@ from smeg.edges.system.hook_run import KEPT, HookRun, check_trusted
 from smeg.errors import LocalError
 from smeg.model.hooks import Command, Hook, HookPolicy, Hooks, command
 from tests.builders import QUICK
-from tests.loopback import Daemon, end_at_last, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 LONG = 60.0
@@ -61,7 +61,7 @@ def test_the_interface_takes_its_place_and_a_mesh_may_have_its_own() -> None:
 
 def ended(*commands: str, limit: float = LONG, **environment: str) -> HookRun:
     run = HookRun(Hook.POST_UP, [command(each) for each in commands], environment, limit, time.monotonic())
-    wait_for("it ends", lambda: run.look(time.monotonic()), LONG)
+    wait_for("it ends", lambda: run.poll(time.monotonic()), LONG)
     return run
 
 
@@ -151,7 +151,7 @@ def test_much_that_is_said_is_not_kept() -> None:
 
 def test_a_look_never_waits_and_what_is_closed_is_killed() -> None:
     run = HookRun(Hook.PRE_UP, [command("/bin/sleep 300")], {}, LONG, 0.0)
-    assert not run.look(1.0)
+    assert not run.poll(1.0)
     running = run._running
     assert running is not None
     run.close()
@@ -223,7 +223,7 @@ def test_the_hooks_of_a_mesh_run_in_order_and_know_its_interface(tmp_path: Path)
     out = tmp_path / "out"
     hook = script(tmp_path, f'echo "$SMEG_HOOK $SMEG_MESH $SMEG_INTERFACE $1 [$SMEG_ADDRESSES]" >> {out}')
     names = ("preUp", "postUp", "preDown", "postDown")
-    with end_at_last() as make:
+    with daemon_factory() as make:
         node = make(tmp_path / "one", **dict.fromkeys(names, f"{hook} %i"))
         node.start()
         form_mesh("home", node)
@@ -239,7 +239,7 @@ def test_the_hooks_of_a_mesh_run_in_order_and_know_its_interface(tmp_path: Path)
 
 
 def test_a_hook_that_fails_is_shown_and_keeps_nothing_from_working(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one = make(tmp_path / "one", preUp="/bin/false", postUp="/bin/sh -c 'echo no luck; exit 3'")
         two = make(tmp_path / "two")
         for node in (one, two):
@@ -255,7 +255,7 @@ def test_a_hook_that_fails_is_shown_and_keeps_nothing_from_working(tmp_path: Pat
 
 def test_a_hook_that_hangs_delays_its_mesh_alone_and_an_end_is_in_time(tmp_path: Path) -> None:
     slow = {"preUp": "/bin/sleep 300", "preDown": "/bin/sleep 300", "postDown": "/bin/sleep 300"}
-    with end_at_last() as make:
+    with daemon_factory() as make:
         node = make(tmp_path / "one", hookTimeout=2, meshes={"slow": slow})
         node.start()
         waiting = node.popen("new-mesh", "slow")
@@ -270,7 +270,7 @@ def test_a_hook_that_hangs_delays_its_mesh_alone_and_an_end_is_in_time(tmp_path:
 
 def test_a_daemon_that_is_told_to_end_while_a_hook_runs_ends(tmp_path: Path) -> None:
     started = tmp_path / "started"
-    with end_at_last() as make:
+    with daemon_factory() as make:
         node: Daemon = make(tmp_path / "one", hookTimeout=300, preUp=f"/bin/sh -c 'echo > {started}; exec sleep 301'")
         node.start()
         waiting = node.popen("new-mesh", "home")

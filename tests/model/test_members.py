@@ -48,7 +48,7 @@ def everybody() -> tuple[Member, ...]:
     mesh, desk = MadeMesh("roles"), Desk(MadeMesh("roles").id)
     for number in range(5):
         desk.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
-    return tuple(sorted(desk.members.values(), key=lambda member: member.standing.role))
+    return tuple(sorted(desk.members.values(), key=lambda member: member.certified.role))
 
 
 WORDS = st.one_of(st.none(), st.tuples(st.sampled_from(["", "", "udp"]), st.sampled_from([1, 2, 2, 2])))
@@ -69,11 +69,11 @@ def test_who_steps_back_is_a_client_unless_an_old_node_or_nobody_else_is_there(s
                 record = replace(before.record, client=words[0], protocol=words[1])  # type: ignore[index]
                 changed[before.key] = now[number] = replace(before, record=record)
         members = members.change(changed)
-        able = [member for member in now.values() if member.standing.role is Role.PEER]
+        able = [member for member in now.values() if member.certified.role is Role.PEER]
         clients = {member.key for member in able if member.record.client}
         if len(clients) == len(able) or any(member.record.protocol == 1 for member in now.values()):
             clients = set()
         peers = {member.key for member in able} - clients
         assert {key for key, member in members.items() if member.role is Role.PEER} == peers
         assert set(members.rings.peers) == peers
-        assert all(member.places == () for member in members.values() if member.key in clients)
+        assert all(member.direct_endpoints == () for member in members.values() if member.key in clients)

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
 from smeg.model import rings as rings_module
-from smeg.model.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, places
+from smeg.model.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, ring_positions
 from tests.builders import QUICK
 from tests.liveness.liveness_bench import Bench, members
 
@@ -110,7 +110,7 @@ def test_a_client_dials_two_peers_if_there_are_two_and_they_know_it(peers: set[N
 def test_who_hangs_on_a_peer_is_who_dials_it_whoever_is_dead(mesh: Mesh) -> None:
     peers, clients, dead = mesh
     rings = rings_of(peers, clients)
-    hanging = {(client, peer) for peer in peers - dead for client in rings.hanging(peer, dead)}
+    hanging = {(client, peer) for peer in peers - dead for client in rings.clients_of(peer, dead)}
     assert hanging == {(client, peer) for client in clients - dead for peer in rings.upstream(client, dead)}
 
 
@@ -183,7 +183,7 @@ def waited_for_in_vain(peers: tuple[NodeKey, ...], place: Callable[[NodeKey, Nod
         found = {}
         for own in peers:
             with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(rings_module, "places", partial(place, own))
+                patch.setattr(rings_module, "ring_positions", partial(place, own))
                 found[own] = see(Rings(peers, ()), own)
         return found
 
@@ -194,8 +194,8 @@ def waited_for_in_vain(peers: tuple[NodeKey, ...], place: Callable[[NodeKey, Nod
 
 def test_who_is_waited_for_is_who_beats_only_because_all_see_everybody_at_one_place() -> None:
     peers = tuple(sorted(NodeKey(blake2b(bytes([number])).digest()[:32]) for number in range(40)))
-    assert waited_for_in_vain(peers, lambda _, key: places(key)) == 0
-    assert waited_for_in_vain(peers, lambda own, key: places(NodeKey(blake2b(own + key).digest()[:32]))) > 0.5
+    assert waited_for_in_vain(peers, lambda _, key: ring_positions(key)) == 0
+    assert waited_for_in_vain(peers, lambda own, key: ring_positions(NodeKey(blake2b(own + key).digest()[:32]))) > 0.5
 
 
 @QUICK
@@ -235,7 +235,7 @@ def condemned_by_a_bad_line() -> frozenset[NodeKey]:
     (client,) = known.rings.clients
     bench.sever(client, known.rings.upstream(client)[0])
     bench.run(10.0)
-    return frozenset(subject for _, subject in bench.condemned)
+    return frozenset(subject for _, subject in bench.thought_dead)
 
 
 def test_a_client_is_watched_by_both_that_it_dials_so_that_a_bad_line_to_one_is_no_death(

@@ -42,8 +42,8 @@ def test_after_a_partition_each_place_has_one_range_and_no_two_places_share_one(
     ranges: dict[int, set[object]] = {}
     numbers: dict[object, set[int]] = {}
     for share in (share for each in found.values() for share in each if share.range):
-        ranges.setdefault(share.range, set()).add(share.place)
-        numbers.setdefault(share.place, set()).add(share.range)
+        ranges.setdefault(share.range, set()).add(share.location)
+        numbers.setdefault(share.location, set()).add(share.range)
     assert all(len(held) == 1 for held in (*ranges.values(), *numbers.values()))
     assert settled(wanted, found) == found, "nothing moves any more"
     for share in (share for each in found.values() for share in each):
@@ -59,7 +59,7 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
     own, one, other = nodes[:3]
     wide, chosen = IPv4Network("10.0.0.0/12"), IPv4Network("172.16.0.0/12")
     oslo, bern = Share(wide, "oslo", chosen), Share(wide, "bern", chosen)
-    shared = {one: with_ranges([oslo], {}), other: with_ranges([bern], {chosen: oslo.place})}
+    shared = {one: with_ranges([oslo], {}), other: with_ranges([bern], {chosen: oslo.location})}
     assert shared == {one: (oslo,), other: (bern,)}
     assert read_body(body([oslo])) == (oslo,)
     assert routes(MESH, own, shared, lambda node: True, {}) == {chosen: one, wide: other}

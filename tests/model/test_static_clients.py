@@ -22,7 +22,7 @@ from smeg.documents.keys import NodeKey, Secret, from_wireguard_text, wireguard_
 from smeg.documents.records import Route
 from smeg.edges.disk.mesh_description import encode, parse
 from smeg.errors import LocalError
-from smeg.local.authority import found
+from smeg.local.authority import create_mesh
 from smeg.model.static_clients import (
     LABEL,
     LIFETIME,
@@ -36,7 +36,7 @@ from smeg.model.static_clients import (
 )
 from tests.builders import QUICK, WALL
 from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.loopback import end_at_last, form_mesh
+from tests.loopback import daemon_factory, form_mesh
 from tests.nodes import Node, wait_for
 from tests.nodes import form_mesh as form_real_mesh
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes, annex
@@ -209,7 +209,7 @@ def test_what_cannot_be_done_is_said(command: str, arguments: dict[str, object],
 
 
 def test_export_lets_a_device_in_and_delete_takes_it_out(tmp_path: Path) -> None:
-    with end_at_last() as make:
+    with daemon_factory() as make:
         one, two = make(tmp_path / "one"), make(tmp_path / "two")
         for node in (one, two):
             node.start()
@@ -254,7 +254,7 @@ def test_export_lets_a_device_in_and_delete_takes_it_out(tmp_path: Path) -> None
 
 def test_they_are_kept_with_the_mesh() -> None:
     identity, curve, wireguard = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
-    stored = found("home", identity, curve, wireguard, "smeg-home", 1, os.urandom, WALL)
+    stored = create_mesh("home", identity, curve, wireguard, "smeg-home", 1, os.urandom, WALL)
     assert parse(encode(stored), stored.id).statics == ()
     kept = replace(stored, statics=(PHONE, LAPTOP))
     assert parse(encode(kept), stored.id).statics == (PHONE, LAPTOP)

@@ -8,8 +8,8 @@ from ipaddress import IPv6Address
 
 from smeg import messages as m
 from smeg.documents.addresses import node_id
-from smeg.documents.card import BLANK, Card
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
 from smeg.names.zone import Name, Zone
@@ -20,7 +20,7 @@ HOME = MadeMesh("home of names")
 
 
 @cache
-def member(mesh: str, number: int, name: str, card: Card = BLANK) -> Member:
+def member(mesh: str, number: int, name: str, card: NodeProfile = BLANK) -> Member:
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")
@@ -29,14 +29,14 @@ def member(mesh: str, number: int, name: str, card: Card = BLANK) -> Member:
     return desk.members[node.key]
 
 
-def members(named: Iterable[tuple[str, Card]], mesh: str = HOME.label) -> Members:
+def members(named: Iterable[tuple[str, NodeProfile]], mesh: str = HOME.label) -> Members:
     """One member for each name and card, in the given order and not in the order of keys."""
     found = (member(mesh, number, name, card) for number, (name, card) in enumerate(named))
     return Members.of({each.key: each for each in found})
 
 
-def alias(label: str) -> Card:
-    return Card(label)
+def alias(label: str) -> NodeProfile:
+    return NodeProfile(label)
 
 
 def zone_of(
@@ -55,9 +55,9 @@ def show(
     name: str = "home",
 ) -> None:
     """Tell the zone about a mesh that has started, its members, and which of them are dead."""
-    zone.hear(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-home"))
-    zone.hear(m.MembersChanged(mesh.id, 1, known if isinstance(known, Members) else Members.of(known)))
-    zone.hear(m.LivenessChanged(mesh.id, 1, 1, None, frozenset(dead)))
+    zone.update(m.MeshStarted(mesh.id, name, "fd00::1", "smeg-home"))
+    zone.update(m.MembersChanged(mesh.id, 1, known if isinstance(known, Members) else Members.of(known)))
+    zone.update(m.LivenessChanged(mesh.id, 1, 1, None, frozenset(dead)))
 
 
 def labels(text: str) -> Name:

@@ -13,7 +13,7 @@ from dns.rdatatype import RdataType
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.card import BLANK, Card, Service
+from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.names.dns_messages import BURST, KEPT, LARGEST, MADE, SMALLEST, TTL, Responder
 from smeg.names.zone import Name, reverse_name
 from tests.builders import QUICK
@@ -22,7 +22,11 @@ from tests.names.named_meshes import alias, labels, members, show, zone_of
 WEB = Service("http", 8080, text=("path=/", "flag"))
 MANY = [("node", BLANK)] * 40
 EVERYBODY = members(
-    [("paris", Card("web", "the site", (WEB, Service("sip", 5060, "udp")))), ("lyon", alias("db")), ("lyon", BLANK)]
+    [
+        ("paris", NodeProfile("web", "the site", (WEB, Service("sip", 5060, "udp")))),
+        ("lyon", alias("db")),
+        ("lyon", BLANK),
+    ]
 )
 ZONE = zone_of(EVERYBODY)
 KINDS = st.sampled_from([RdataType[kind] for kind in ("A", "AAAA", "PTR", "SRV", "TXT", "SOA", "NS", "MX", "ANY")])
@@ -163,12 +167,12 @@ def test_the_name_of_an_address_is_its_alias() -> None:
 
 def test_what_does_not_fit_is_cut_off_and_whole_by_tcp() -> None:
     services = tuple(Service(f"a{n:02}", 80, text=("k=" + "x" * 200,)) for n in range(5))
-    zone = zone_of(members([("node", Card("n", services=services)), *MANY]))
+    zone = zone_of(members([("node", NodeProfile("n", services=services)), *MANY]))
     responder = Responder(zone)
     name = "node.home.smeg"
     cut = ask(question(name), responder=Responder(zone))
     assert len(cut.answer[0]) == 16, "sixteen addresses fit"
-    long = Responder(zone_of(members([("n" * 63, Card(services=(Service("x", n + 1),))) for n in range(16)])))
+    long = Responder(zone_of(members([("n" * 63, NodeProfile(services=(Service("x", n + 1),))) for n in range(16)])))
     name = "_x._tcp.home.smeg"
     cut = ask(question(name, "SRV"), responder=long)
     assert cut.flags & dns.flags.TC

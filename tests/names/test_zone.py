@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
-from smeg.documents.card import BLANK, Card, Service
 from smeg.documents.keys import NodeKey
+from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.documents.records import Member
 from smeg.model.members import Members
 from smeg.names.index import MOST, MeshNames
@@ -26,8 +26,8 @@ advertised = st.lists(st.sampled_from([WEB, Service("http", 81, "udp"), Service(
 
 
 @st.composite
-def cards(draw: st.DrawFn) -> Card:
-    card = Card(draw(st.sampled_from(["", "", "a", "b", "d"])), draw(st.sampled_from(["", "what it is"])))
+def cards(draw: st.DrawFn) -> NodeProfile:
+    card = NodeProfile(draw(st.sampled_from(["", "", "a", "b", "d"])), draw(st.sampled_from(["", "what it is"])))
     for service in draw(advertised):
         card = card.with_service(service)
     return card
@@ -127,7 +127,11 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
     zone = zone_of(everybody, dead)
 
     def having(place: tuple[str, str]) -> list[Member]:
-        return [one for one in everybody.values() if any(each.place == place for each in one.record.card.services)]
+        return [
+            one
+            for one in everybody.values()
+            if any(each.name_and_protocol == place for each in one.record.card.services)
+        ]
 
     for name, protocol in (("http", "tcp"), ("http", "udp"), ("ssh", "tcp")):
         found = zone.find(labels(f"_{name}._{protocol}.home.smeg"))
@@ -174,7 +178,7 @@ def test_of_thousands_who_share_a_name_the_first_few_are_answered() -> None:
     ],
 )
 def test_what_is_nowhere_does_not_exist(text: str) -> None:
-    found = zone_of(members([("a", Card(services=(WEB,)))])).find(labels(text))
+    found = zone_of(members([("a", NodeProfile(services=(WEB,)))])).find(labels(text))
     assert found is not None
     assert not found.exists
     assert not found.records
@@ -182,7 +186,7 @@ def test_what_is_nowhere_does_not_exist(text: str) -> None:
 
 @pytest.mark.parametrize("text", ["smeg", "ns.smeg", "home.smeg", "_tcp.home.smeg", "_tcp.a.home.smeg"])
 def test_what_others_hang_on_exists(text: str) -> None:
-    found = zone_of(members([("a", Card(services=(WEB,)))])).find(labels(text))
+    found = zone_of(members([("a", NodeProfile(services=(WEB,)))])).find(labels(text))
     assert found is not None
     assert found.exists
 
@@ -223,11 +227,11 @@ def test_members_and_this_host_itself_may_ask_and_nobody_else() -> None:
 def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> None:
     zone = Zone([SERVER], lambda: WALL)
     everybody = members([("a", BLANK)])
-    zone.hear(m.MembersChanged(HOME.id, 1, everybody))
+    zone.update(m.MembersChanged(HOME.id, 1, everybody))
     assert addresses(zone, f"a.{HOME.id}.smeg") == []
-    zone.hear(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"))
+    zone.update(m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"))
     assert len(addresses(zone, "a.home.smeg")) == 1
-    zone.hear(m.MeshStopped(HOME.id))
+    zone.update(m.MeshStopped(HOME.id))
     assert addresses(zone, "a.home.smeg") == []
     assert zone.find(reverse_name(next(iter(everybody.values())).address)) is None
 
@@ -243,7 +247,7 @@ def test_a_second_mesh_of_one_name_takes_nothing_from_the_first_unsaid_both_have
         found = zone.find(reverse_name(address))
         assert found is not None
         assert found.records["PTR"] == (Target(("a", mesh.id, "smeg")),)
-    zone.hear(m.MeshStopped(other.id))
+    zone.update(m.MeshStopped(other.id))
     assert len(addresses(zone, "a.home.smeg")) == 1
 
 

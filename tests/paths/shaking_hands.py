@@ -10,7 +10,7 @@ from random import Random
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from tests.builders import WALL, Desk, MadeMesh, Node, grant
 
@@ -77,7 +77,7 @@ class End:
                     couple.later(0.01, lambda core=core, wanted=out: self._take(core, wanted))
                 case m.PresharedKeys():
                     self.told = out
-                case m.ShakeHands():
+                case m.RestartTunnel():
                     couple.later(0.01, couple.shake_hands)
 
     def _take(self, core: Paths, wanted: m.PresharedWanted) -> None:
@@ -95,7 +95,7 @@ class End:
             silent = {self.other.key: m.Silence(self.silent_since, ())}
         self.tell(m.TunnelsSeen(MESH.id, next(self.couple.numbers), silent))
         age = now - self.session if self.session is not None else None
-        tunnels = {} if self.gone else {self.other.wireguard_key: Handshake(None, age, seen, seen)}
+        tunnels = {} if self.gone else {self.other.wireguard_key: PeerStats(None, age, seen, seen)}
         self.tell(m.HandshakesSeen(MESH.id, tunnels))
 
 

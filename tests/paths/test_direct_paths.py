@@ -14,7 +14,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_DEAD
 from tests.builders import WALL, Desk, MadeMesh, grant
@@ -47,7 +47,7 @@ class Mesh:
             home = neighbours and node in CLIENTS
             own = OwnRecord(node.label, (Endpoint(INSIDE.host, 51800),), ()) if home else OwnRecord(node.label)
             desk.take([*node.certificates, node.record(1, own).raw])
-        seen = {node.wireguard_key: Handshake(OUTSIDE[key], 1.0, 1, 1) for key, node in NODES.items()}
+        seen = {node.wireguard_key: PeerStats(OUTSIDE[key], 1.0, 1, 1) for key, node in NODES.items()}
         self.seen = m.HandshakesSeen(MESH.id, seen)
         """The handshakes that a look at the tunnels shows. Nobody has looked yet."""
         self._members = m.MembersChanged(MESH.id, 1, desk.members)
@@ -57,7 +57,7 @@ class Mesh:
     def _core(self, key: NodeKey) -> Paths:
         return Paths(MESH.id, key, NODES[key].identity, Random(1), lambda: WALL + int(self.now), Random(1).randbytes)
 
-    def restart(self, key: NodeKey, left: m.PathsLeft) -> None:
+    def restart(self, key: NodeKey, left: m.PathsInherited) -> None:
         """Start another daemon, which takes over the paths that the interface shows."""
         self.now += 2.0
         self.cores[key], self.told[key] = self._core(key), m.PathsChanged(MESH.id, 0, left.hops, left.dialled)
@@ -184,8 +184,8 @@ def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:
     assert mesh.hops() == (None, None)
 
 
-def between(one: NodeKey, two: NodeKey) -> m.PathsLeft:
-    return m.PathsLeft(MESH.id, {two: two}, {two: (OUTSIDE[two],)})
+def between(one: NodeKey, two: NodeKey) -> m.PathsInherited:
+    return m.PathsInherited(MESH.id, {two: two}, {two: (OUTSIDE[two],)})
 
 
 @pytest.mark.parametrize(("own", "other"), [(ONE, TWO), (TWO, ONE)])

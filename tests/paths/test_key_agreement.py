@@ -81,9 +81,11 @@ def test_invalid_public_keys_and_ciphertexts_are_refused(data: bytes) -> None:
     st.sampled_from([Step.TAKE, Step.HAS, Step.ASK]),
     st.binary(min_size=16, max_size=16),
     st.integers(0, 2**64 - 1),
-    st.sampled_from([None, m.Lack.OFF, m.Lack.UNSUPPORTED]),
+    st.sampled_from([None, m.NoKeyReason.OFF, m.NoKeyReason.UNSUPPORTED]),
 )
-def test_a_key_message_is_read_as_it_was_written(step: Step, key: bytes, answers: int, lacks: m.Lack | None) -> None:
+def test_a_key_message_is_read_as_it_was_written(
+    step: Step, key: bytes, answers: int, lacks: m.NoKeyReason | None
+) -> None:
     words = KeyMessage(step, key, answers, lacks)
     assert read(pack(words)) == words
 
@@ -107,4 +109,4 @@ def test_without_ml_kem_a_pair_goes_on_and_both_know_why(monkeypatch: pytest.Mon
     couple.run(60.0)
     assert couple.common() is None
     assert couple.lost == 0
-    assert couple.ends[0].told.lacks is m.Lack.UNSUPPORTED
+    assert couple.ends[0].told.no_key_reason is m.NoKeyReason.UNSUPPORTED

@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from smeg.paths.path_messages import Kind, PathMessage, forward, read, write
 from tests.builders import WALL, Desk, MadeMesh
@@ -98,7 +98,7 @@ class Peers:
                     received = m.Received(mesh, channel, key, b"", payload)
                     heapq.heappush(self._agenda, (self.now + DELAY, next(self._versions), to, received))
                 case m.PathsChanged():
-                    self.hops[key], self.also_at[key] = dict(out.hops), out.also_at
+                    self.hops[key], self.also_at[key] = dict(out.hops), out.extra_endpoints
                     self.relaying |= {key} if out.relays else set()
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:
@@ -133,12 +133,12 @@ def test_two_that_are_relayed_learn_where_else_to_look_for_each_other() -> None:
     peers = Peers()
     one, other, *relays = KEYS
     outer = {key: Endpoint(f"198.51.100.{number}", 51820) for number, key in enumerate(KEYS)}
-    seen = {node.wireguard_key: Handshake(outer[node.key], 1.0, 1, 1) for node in NODES}
+    seen = {node.wireguard_key: PeerStats(outer[node.key], 1.0, 1, 1) for node in NODES}
     for relay in relays:
         peers.tell(relay, m.HandshakesSeen(MESH.id, seen))
     for key, silent, last in ((one, other, 2), (other, one, 3)):
         inner = Endpoint(f"192.168.1.{last}", 51820)
-        peers.tell(key, m.TunnelsSeen(MESH.id, 9, {silent: m.Silence(0.0, ())}, places=(inner,)))
+        peers.tell(key, m.TunnelsSeen(MESH.id, 9, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
     peers.run(4.0)
     assert peers.also_at[one] == {other: (Endpoint("192.168.1.3", 51820), outer[other])}
     assert peers.also_at[other] == {one: (Endpoint("192.168.1.2", 51820), outer[one])}

@@ -115,8 +115,8 @@ def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why
     assert couple.lost == 0
     assert sum(end.messages for end in couple.ends) <= messages + 4
     here, there = couple.ends[off], couple.ends[1 - off]
-    assert here.told.lacks is m.Lack.OFF
-    assert there.told.tunnels[here.node.key].lacks is m.Lack.OFF_THERE
+    assert here.told.no_key_reason is m.NoKeyReason.OFF
+    assert there.told.tunnels[here.node.key].no_key_reason is m.NoKeyReason.OFF_THERE
 
 
 @pytest.mark.parametrize("which", [0, 1])

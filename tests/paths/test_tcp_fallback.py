@@ -17,7 +17,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from tests.builders import WALL
 from tests.paths.test_paths import DELAY, KEYS, MESH, NODES, members
@@ -78,7 +78,7 @@ class Mesh:
             else:
                 silent[key] = m.Silence(self._silent_since.setdefault((own, key), self.now), ())
             place = Endpoint(LOCALHOST, PORT) if self.by_tcp(own, key) else None
-            seen[WIREGUARD[key]] = Handshake(place, 1.0, self._received[own, key], 0)
+            seen[WIREGUARD[key]] = PeerStats(place, 1.0, self._received[own, key], 0)
         begun = dict.fromkeys(sorted(self.told[own].by_tcp), PORT)
         self._served |= {(own, key): self.now + SERVED_FOR for key in self.keys if own in self.told[key].by_tcp}
         served = {key: PORT for key in self.keys if self._served.get((own, key), self.now) > self.now}
@@ -89,7 +89,7 @@ class Mesh:
         alone = own in self.blocked - self.hearing and (not since or self.now >= since + ANSWER_TIMEOUT)
         version = next(self._order)
         self._tell(own, m.TcpTunnels(MESH.id, version, begun, served))
-        self._tell(own, m.TunnelsSeen(MESH.id, version, silent, open_again=again, alone=alone))
+        self._tell(own, m.TunnelsSeen(MESH.id, version, silent, udp_restored=again, udp_blocked=alone))
         self._tell(own, m.HandshakesSeen(MESH.id, seen))
 
     def _until(self, end: float) -> None:

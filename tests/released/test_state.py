@@ -50,7 +50,7 @@ class Reopened(Host):
 
     def hear(self, message: Message) -> None:
         super().hear(message)
-        self.zone.hear(message)
+        self.zone.update(message)
 
     def answer(self, name: str, type_: str) -> list[str]:
         """The answer to a DNS query, in the format of `dig +short`."""

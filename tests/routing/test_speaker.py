@@ -45,7 +45,7 @@ def test_a_bridge_that_changes_what_it_says_is_judged_as_one_that_says_it_for_th
     overlays = frozenset([overlay_prefix(mesh)])
 
     def here(of: str, node: NodeKey) -> Grant | None:
-        return member.standing.grant if (of, node) == (mesh, member.key) else None
+        return member.certified.grant if (of, node) == (mesh, member.key) else None
 
     before = Speaker(mesh, member.key, VERIFIER)
     for moment in range(data.draw(st.integers(1, 6))):

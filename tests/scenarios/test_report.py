@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 from scenarios.playing import run_record
 from scenarios.playing.director import Director
 from scenarios.reports import report
+from scenarios.reports.liveness_raster import ALIVE, COLUMNS, KNOWN, OUTSIDE, SHADES, UNKNOWN, WRONG, raster
 from scenarios.reports.markup import picture
-from scenarios.reports.minds import ALIVE, COLUMNS, KNOWN, OUTSIDE, SHADES, UNKNOWN, WRONG, raster
 from scenarios.reports.run import told
 from scenarios.script.reading import parse
 from scenarios.simulated.stage import SimulatedStage

@@ -11,17 +11,17 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from actors.device_target import Target
+from actors.device_planner import InterfacePlanner
 from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Case, Outcome, attempt
 from scenarios.searching.shrinking import Shrinking, Shrunk
-from scenarios.simulated.players import Player
+from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.documents.keys import NodeKey
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
-from smeg.liveness.own_line import OwnLine
+from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.refresh import _HEAD, Refresh, _bits
 from smeg.model.paths import MAX_HOPS
 from smeg.routing.path_vector import PathVector, Taken
@@ -67,9 +67,9 @@ def shrunk(name: str, nodes: int, check: str) -> Shrunk:
 def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, a node that hears nobody declares everybody else dead."""
     monkeypatch.setattr(Heartbeat, "_is_cut_off", lambda self, now: False)
-    monkeypatch.setattr(OwnLine, "works", lambda self, now: True)
+    monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
-    monkeypatch.setattr(failure_detector, "ACCUSERS", 1)
+    monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
     small = shrunk("one-way-partition", 20, "no-live-node-pruned").case
     assert small.nodes < 10
     assert len(small.script.timeline) < 4
@@ -87,7 +87,7 @@ def test_a_prune_rule_without_its_three_epochs_is_found(monkeypatch: pytest.Monk
 @pytest.mark.long
 def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, the daemon ignores the kernel's report of a new address."""
-    monkeypatch.setattr(Player, "_find_address", lambda self: None)
+    monkeypatch.setattr(SimulatedHost, "_find_address", lambda self: None)
     small = shrunk("roaming-peer", SMALL, "reachable").case
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
@@ -96,7 +96,7 @@ def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: py
 @pytest.mark.long
 def test_a_client_that_does_not_wake_its_tunnels_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client's NAT has forgotten its tunnels, so nothing reaches the client until its next keepalive."""
-    monkeypatch.setattr(Target, "is_client", lambda self: False)
+    monkeypatch.setattr(InterfacePlanner, "is_client", lambda self: False)
     small = shrunk("nat-rebinding", SMALL, "reachable").case
     assert small.nodes < 10
     assert len(small.script.timeline) < 3

@@ -236,7 +236,7 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
     assert Director(script, stage, 7, 1).play().held
     assert moved.address != before
     for name in stage.players:
-        seat = stage.players[name].seats[stage.ids["demo"]]
+        seat = stage.players[name].mesh_views[stage.ids["demo"]]
         assert seat.members is not None
         assert [place.host for place in seat.members.members[moved.key].record.gossip] == [moved.address]
 

@@ -17,7 +17,7 @@ from scenarios.searching.soaking import MOST_KEPT, Account, load, save
 from smeg.errors import LocalError
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
-from smeg.liveness.own_line import OwnLine
+from smeg.liveness.local_health import LocalHealth
 from tests.edges.devices import until
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
@@ -93,9 +93,9 @@ def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: py
     script = parse(SCRIPT.replace("{wait: 9 s, kill: clients-9 }, ", ""), "made.yaml")
     assert attempt(Case(script, 5, 1)).failures == {}
     monkeypatch.setattr(Heartbeat, "_is_cut_off", lambda self, now: False)
-    monkeypatch.setattr(OwnLine, "works", lambda self, now: True)
+    monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
-    monkeypatch.setattr(failure_detector, "ACCUSERS", 1)
+    monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
     whole = attempt(Case(script, 5, 1))
     assert "no-live-node-pruned" in whole.failures
     assert attempt(Case(script, 5, 1), ["no-live-node-pruned"]).seconds < whole.seconds - 10.0

@@ -11,7 +11,7 @@ from actors.device import DeviceActor
 from scenarios.playing.director import Director
 from scenarios.playing.verdicts import Play
 from scenarios.script.reading import parse
-from scenarios.simulated.players import Player
+from scenarios.simulated.simulated_host import SimulatedHost
 from scenarios.simulated.stage import SimulatedStage
 from smeg import messages as m
 
@@ -73,7 +73,7 @@ def test_a_peer_that_moves_is_found_once_its_record_says_where() -> None:
 
 def silent(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hosts that move do not notice it."""
-    monkeypatch.setattr(Player, "_find_address", lambda self: None)
+    monkeypatch.setattr(SimulatedHost, "_find_address", lambda self: None)
 
 
 def test_a_peer_that_moves_and_does_not_say_so_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -75,8 +75,8 @@ def _of_peer(own: NodeKey, members: Members, dead: AbstractSet[NodeKey]) -> Hops
         if found is None:
             continue
         if key not in dead:
-            to[key] = key if found.leads(own) else found.relay
-        if found.leads(own) or own == found.warm:
+            to[key] = key if found.carries_packets_of(own) else found.relay
+        if found.carries_packets_of(own) or own == found.spare:
             neighbours.add(key)
     return Hops(neighbours, to)
 
@@ -101,7 +101,9 @@ def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | 
     """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
     packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
     whole = [
-        peer for peer in {own_relays.relay, their_relays.relay} if own_relays.leads(peer) and their_relays.leads(peer)
+        peer
+        for peer in {own_relays.relay, their_relays.relay}
+        if own_relays.carries_packets_of(peer) and their_relays.carries_packets_of(peer)
     ]
     return min(whole, default=None)
 

@@ -79,7 +79,7 @@ def _files(folder: Path) -> Iterator[Path]:
             yield path
 
 
-def put_back(folder: Path, archive: bytes) -> tuple[str, ...]:
+def restore_archive(folder: Path, archive: bytes) -> tuple[str, ...]:
     """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes.
 
     Only the holder of the folder's lock may call this. Raises `LocalError`: `has-meshes`, `backup-damaged`,

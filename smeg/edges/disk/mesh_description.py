@@ -13,9 +13,9 @@ from typing import Any
 
 import orjson
 
-from smeg.documents.card import Card, read_card
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key, x25519_public
+from smeg.documents.profile import NodeProfile, read_card
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
@@ -57,7 +57,7 @@ class Description:
     """The public keys of the key files, by stem. `wireguard` is always there."""
     admission: tuple[bytes, ...]
     contacts: tuple[Contact, ...]
-    card: Card
+    card: NodeProfile
     statics: tuple[StaticClient, ...] = ()
     overlap: int = 0
     """The overlap of the planned key, as in `PlannedKey`."""
@@ -213,7 +213,7 @@ def _is_port(value: object) -> bool:
     return type(value) is int and 0 <= value <= 65535
 
 
-def _card(value: object) -> Card:
+def _card(value: object) -> NodeProfile:
     if not isinstance(value, dict):
         raise ValueError("mesh.json has a card that cannot be")
     return read_card(value)

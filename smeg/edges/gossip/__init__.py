@@ -1,6 +1,6 @@
 """The ZeroMQ sockets between nodes, and the rules about which keys may use them.
 
-Two sockets serve all meshes: `listener` is bound, and `links` dials. `transport` owns both, and is the file to start
+Two sockets serve all meshes: `listener` is bound, and `dialler` dials. `transport` owns both, and is the file to start
 with. The limits are in `routers`. `dial_back` and `beat_datagrams` have sockets of their own.
 
 libzmq asks by ZAP whether a key may connect. pyzmq would answer on a thread of its own. Here the Gossip actor polls the

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 
 from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip, source
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.unheard import SilentConnections
+from smeg.edges.gossip.silent_connections import SilentConnections
 from smeg.model.round_trip import RoundTrip
 
 SWEEP = 0.25

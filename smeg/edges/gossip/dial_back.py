@@ -17,10 +17,10 @@ from dataclasses import replace
 import zmq
 
 from smeg import messages as m
+from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Secret, x25519_public
-from smeg.edges.gossip.knock import answers, knock
-from smeg.edges.gossip.own_places import proven_endpoints, read_local_network
+from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
+from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.echo import Echo
 from smeg.model.device import MARK
@@ -42,13 +42,14 @@ Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 
 
 class DialBackAttempt:
-    """Dials a member at the ports in its record, but only at addresses from which it has connected (`own_places`)."""
+    """Dials a member at the ports in its record, but only at addresses from which it has connected
+    (`proven_endpoints`)."""
 
     def __init__(self, own: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
         self._request = request
         self._deadline = now + max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(EXCHANGES)))
         self._knock_at = now
-        self._index = int.from_bytes(os.urandom(4), "big")
+        self._entropy = os.urandom(ENTROPY)
         self._tcp = self._udp = False
         network, record = read_local_network(), request.member.record
         gossip, tunnels = (
@@ -68,7 +69,7 @@ class DialBackAttempt:
         # Without this reference the socket would be closed.
         dealer = self._dealer = self._context.socket(zmq.DEALER)
         dealer.setsockopt(zmq.LINGER, 0)
-        dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.standing.curve)
+        dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.certified.curve)
         dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own))
         dealer.setsockopt(zmq.CURVE_SECRETKEY, own.reveal())
         self._monitor = open_monitor(self._context, dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
@@ -106,8 +107,11 @@ class DialBackAttempt:
 
     def _knock(self) -> None:
         for endpoint in self._tunnels:
-            key = self._request.member.standing.wireguard
-            packet = knock(self._request.secret, key, self._index, time.time(), os.urandom)
+            key = self._request.member.certified.wireguard
+            # Each packet has an ephemeral key of its own, but the same index.
+            packet = initiation(
+                self._request.secret, key, time.time(), os.urandom(KEY_BYTES) + self._entropy[KEY_BYTES:]
+            )
             with suppress(OSError):
                 self._sockets[_family(endpoint)].sendto(packet, (endpoint.host, endpoint.port))
 
@@ -116,7 +120,7 @@ class DialBackAttempt:
         # error.
         while select.select((udp,), (), (), 0)[0]:
             with suppress(OSError):
-                if answers(udp.recv(_ANSWER), self._index):
+                if answered(udp.recv(_ANSWER), self._entropy):
                     return True
         return False
 

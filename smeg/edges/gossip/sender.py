@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 import zmq
 
 from smeg.edges.gossip.budget import Budget
+from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import kind_of, pack
-from smeg.edges.gossip.links import Dialler
 from smeg.edges.gossip.routers import Limits
 from smeg.errors import RemoteError
 

@@ -22,6 +22,7 @@ from smeg.allowance import Allowance
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret
 from smeg.edges.gossip.descriptors import round_trip
+from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.events import (
     AcceptPaused,
     AcceptResumed,
@@ -42,12 +43,11 @@ from smeg.edges.gossip.frames import (
     kind_of,
     parse,
 )
-from smeg.edges.gossip.judge import MessageFilter, peer_address, proved_key
-from smeg.edges.gossip.links import Dialler
 from smeg.edges.gossip.listener import Listener
+from smeg.edges.gossip.message_filter import MessageFilter, peer_address, proved_key
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox
 from smeg.edges.gossip.sender import Sender
-from smeg.edges.gossip.waiting import SocketPoller
+from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.round_trip import UNKNOWN, RoundTrip

@@ -1,5 +1,5 @@
-"""Talks to the process that gives out tokens for short codes. `offer` runs on the machine that invites, and `fetch` on
-the one that joins."""
+"""Talks to the process that gives out tokens for short codes. `offer_token` runs on the machine that invites, and
+`fetch_token` on the one that joins."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _OUTER_ADDRESS_TIMEOUT = 4.0
 _NEW_CODE_HINT = "run `smeg-cli invite --code` on that machine for a new code"
 
 
-def offer(token: str, seconds: float, port: int, group: int | None = None) -> tuple[int, str]:
+def offer_token(token: str, seconds: float, port: int, group: int | None = None) -> tuple[int, str]:
     """Offer a token for so many seconds on this TCP port of this machine. Returns the number and the words of its new
     code. The processes of a group may share the port. Raises `LocalError`."""
     with _server(port, group) as connection:
@@ -100,10 +100,10 @@ def _connect_local(port: int) -> socket.socket:
     return connection
 
 
-def fetch(code: Code) -> tuple[str, Endpoint]:
+def fetch_token(code: Code) -> tuple[str, Endpoint]:
     """Fetch the token for a code from the machine that the code names. Returns it with the endpoint that answered.
     Raises `LocalError`."""
-    *before, last = code.places
+    *before, last = code.dial_endpoints
     for endpoint in before:
         # If both machines are behind the same router, its own address may not work.
         with suppress(OSError):

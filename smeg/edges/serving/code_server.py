@@ -28,7 +28,7 @@ from smeg.edges.serving.control_group import is_in_group
 from smeg.edges.serving.router_port import RouterPort
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
-from smeg.local.codes import Offers
+from smeg.local.codes import ActiveCodes
 
 LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""
@@ -84,7 +84,7 @@ class CodeServer:
     def __init__(self, owner: int, group: int | None) -> None:
         self._owner = owner
         self._group = group
-        self._offers = Offers(os.urandom, time.time)
+        self._offers = ActiveCodes(os.urandom, time.time)
         self._silent = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None

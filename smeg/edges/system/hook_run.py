@@ -1,7 +1,7 @@
 """Runs the commands of one hook one after another, without a shell, and with a time limit.
 
 Each command has its own process group. Background processes that it starts live on when the command has ended, also
-after the end of the daemon. Nothing here blocks: the owner calls `look` regularly.
+after the end of the daemon. Nothing here blocks: the owner calls `poll` regularly.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class HookRun:
         """When a command that still runs is killed, in monotonic seconds."""
         return self._until
 
-    def look(self, now: float) -> bool:
+    def poll(self, now: float) -> bool:
         """Read output, and start the next command if one has ended. Returns whether the whole run is over."""
         while self._running is not None:
             self._read(self._running)

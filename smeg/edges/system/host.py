@@ -15,7 +15,7 @@ from pathlib import Path
 
 from smeg import __file__ as installed
 from smeg import __version__
-from smeg.answers.checkup import Daemon, Facts
+from smeg.answers.checkup import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.system.commands import found
 from smeg.edges.system.interfaces import MESH_PREFIX, ipv4_addresses, ipv6_addresses
@@ -33,7 +33,7 @@ _TIME_ERROR = 5
 _SYSCTL = Path("/proc/sys/net/ipv6/conf")
 
 
-def facts(config: Config, daemon: Daemon | None, silent: Problem | None, names: Iterable[str]) -> Facts:
+def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, names: Iterable[str]) -> Facts:
     """`names` are the host names in the members' endpoints. They are looked up together with those of the
     configuration, at most `MAX_NAMES`."""
     own = [endpoint.host for endpoint in config.public_endpoint]

@@ -51,7 +51,7 @@ class HostWatch:
         """The file descriptors that become readable when something has changed."""
         return tuple(one.fileno() for one in self._sockets)
 
-    def heard(self) -> bool:
+    def has_changed(self) -> bool:
         """Whether something has changed since the last call."""
         found = False
         for one in self._sockets:

@@ -13,7 +13,7 @@ from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addre
 
 
 @dataclass(frozen=True, slots=True)
-class Links:
+class LocalNetworks:
     own: frozenset[str]
     """Addresses of this host outside its meshes, in canonical form."""
     networks: tuple[IPv4Network | IPv6Network, ...]
@@ -31,8 +31,8 @@ class Links:
         return any(address in network for network in self.networks if network.version == address.version)
 
 
-def read_links() -> Links:
+def read_links() -> LocalNetworks:
     every: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
     found = [each for each in every if each.is_routable and not each.in_mesh]
     networks = (ip_network(f"{each.address}/{each.length}", strict=False) for each in found if each.length)
-    return Links(frozenset(str(each.address) for each in found), tuple(dict.fromkeys(networks)))
+    return LocalNetworks(frozenset(str(each.address) for each in found), tuple(dict.fromkeys(networks)))

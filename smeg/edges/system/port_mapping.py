@@ -57,16 +57,16 @@ class PortMappings:
             except LocalError:
                 self._opened.clear()
                 raise
-        return {port: opened.place for port, opened in self._opened.items()}
+        return {port: opened.endpoint for port, opened in self._opened.items()}
 
-    def next_look(self) -> float:
+    def next_deadline(self) -> float:
         """In how many seconds to call `keep_open` again."""
         return max(SOONEST, min(LOOK_EVERY, self._renew_at - clock()))
 
     def close(self) -> None:
         """End all mappings. Stops if the router does not answer."""
         for port in list(self._opened):
-            if not self._openers[0].close(port, self._opened.pop(port).place.port):
+            if not self._openers[0].close(port, self._opened.pop(port).endpoint.port):
                 break
 
     def _find_router(self) -> None:
@@ -86,7 +86,7 @@ class PortMappings:
         if not self._opened or self._asked_for != {*wanted, *useful}:
             return False
         port = next(iter(wanted))
-        before = self._opened[port].place
+        before = self._opened[port].endpoint
         try:
             again = self._openers[0].open(port, before.port, self._lease)
         except RemoteError:
@@ -95,7 +95,7 @@ class PortMappings:
             return clock() < self._answered_at + SILENCE
         self._answered_at = clock()
         forgotten = self._openers[0].has_forgotten()
-        return again.place == before and not forgotten and clock() < self._renew_at
+        return again.endpoint == before and not forgotten and clock() < self._renew_at
 
     def _open(self, wanted: Collection[OwnPort], useful: Collection[OwnPort]) -> None:
         """Request all mappings by the first protocol that the router supports."""
@@ -109,7 +109,7 @@ class PortMappings:
             if found is None:
                 continue
             for port in self._opened.keys() - found.keys():
-                opener.close(port, self._opened[port].place.port)
+                opener.close(port, self._opened[port].endpoint.port)
             self._openers.remove(opener)
             self._openers.insert(0, opener)
             self._asked_for, self._opened = {*wanted, *useful}, found
@@ -131,12 +131,12 @@ class PortMappings:
             opened = self._ask(opener, port, port[1])
             if opened is None:
                 return None
-            if not is_public(opened.place.host):
-                opener.close(port, opened.place.port)
-                message = f"the router has no public address itself, but {opened.place.host}"
+            if not is_public(opened.endpoint.host):
+                opener.close(port, opened.endpoint.port)
+                message = f"the router has no public address itself, but {opened.endpoint.host}"
                 raise LocalError(_CODE, message, "leave portMapping out")
             found[port] = opened
-        outer = {number: opened.place.port for (_, number), opened in found.items()}
+        outer = {number: opened.endpoint.port for (_, number), opened in found.items()}
         for port in set(useful) - found.keys():
             with suppress(RemoteError):
                 opened = self._ask(opener, port, outer.get(port[1], port[1]))
@@ -146,4 +146,4 @@ class PortMappings:
 
     def _ask(self, opener: PortOpener, port: OwnPort, outer: int) -> Opened | None:
         known = self._opened.get(port)
-        return opener.open(port, known.place.port if known is not None else outer, self._lease)
+        return opener.open(port, known.endpoint.port if known is not None else outer, self._lease)

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from smeg.edges.system.standard_streams import open_closed, told_plainly
+from smeg.edges.system.standard_streams import open_closed, plain_errors
 
 
 class Program(click.Command):
@@ -14,5 +14,5 @@ class Program(click.Command):
 
     def main(self, *args: Any, **extra: Any) -> Any:
         open_closed()
-        with told_plainly():
+        with plain_errors():
             return super().main(*args, **extra)

@@ -19,7 +19,7 @@ from socket import AF_INET, AF_INET6, inet_pton
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system import nat64
 from smeg.edges.system.knocks import Knocks
-from smeg.edges.system.links import Links, read_links
+from smeg.edges.system.links import LocalNetworks, read_links
 from smeg.edges.system.pings import Pings
 from smeg.edges.system.talkers import Talkers
 from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve
@@ -52,7 +52,7 @@ class Resolver:
         self._talkers: Talkers | None = None
         self._pings: Pings | None = None
         self._knocks = Knocks()
-        self._links = Links(frozenset(), ())
+        self._links = LocalNetworks(frozenset(), ())
         self._links_read_at = -ROUTE_KEEP
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
@@ -75,24 +75,24 @@ class Resolver:
         """Whether this is an address of this host."""
         return self._own_links(now).are_here(host)
 
-    def _own_links(self, now: float) -> Links:
+    def _own_links(self, now: float) -> LocalNetworks:
         if now - self._links_read_at >= ROUTE_KEEP:
             self._links, self._links_read_at = read_links(), now
         return self._links
 
-    def own_places(self, port: int) -> tuple[Endpoint, ...]:
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this host with this UDP port."""
         return tuple(Endpoint(host, port) for host in sorted(read_links().own))
 
-    def talked(self, interface: str) -> frozenset[IPv6Address]:
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         """Some of the addresses in packets that passed an interface since the last call."""
         if self._talkers is None:
             self._talkers = Talkers(interface)
         return self._talkers.seen()
 
-    def talk_descriptor(self) -> int | None:
-        """The file descriptor that becomes readable when a packet passes the interface given to `talked`. None if there
-        is none."""
+    def traffic_descriptor(self) -> int | None:
+        """The file descriptor that becomes readable when a packet passes the interface given to `recent_addresses`.
+        None if there is none."""
         return self._talkers.descriptor if self._talkers is not None else None
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
@@ -106,12 +106,12 @@ class Resolver:
         seconds."""
         return self._pings.answers() if self._pings is not None else []
 
-    def knock(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send a UDP packet to these endpoints, from another port than WireGuard's."""
         self._knocks.send(packet, endpoints)
 
-    def answers(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to `knock` since the last call, each with its source."""
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
+        """The answers to `send_from_other_port` since the last call, each with its source."""
         return self._knocks.answers()
 
     def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:

@@ -33,7 +33,7 @@ _READ_AT_ONCE = 64
 class Opened:
     """A port of the router that is forwarded to this host."""
 
-    place: Endpoint
+    endpoint: Endpoint
     """The external address and port."""
     seconds: int
     """seconds for which the router keeps the mapping; 0 if it does not expire."""

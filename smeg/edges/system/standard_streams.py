@@ -45,7 +45,7 @@ def drop_unwritten() -> None:
 
 
 @contextmanager
-def told_plainly() -> Iterator[None]:
+def plain_errors() -> Iterator[None]:
     """End the program without a traceback when its output cannot be written."""
     try:
         yield

@@ -15,7 +15,7 @@ from smeg.device.simulated import Simulated
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.netlink_errors import device_gone
 from smeg.edges.wireguard.rtnetlink import check_mtu, check_name
-from smeg.model.device import DeviceState, Handshake, InterfaceSpec, Operation, SetInterface, Table
+from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, SetInterface, Table
 from smeg.model.forwarding import Forwarding, Setting
 
 _FIRST_DYNAMIC_PORT = 49152
@@ -56,10 +56,10 @@ class DryRunBackend:
                 check_mtu("the interface", operation.mtu)
             device.apply((operation,))
 
-    def handshakes(self) -> Mapping[bytes, Handshake]:
-        return {key: Handshake(peer.endpoint, None, 0, 0) for key, peer in self.read().peers.items()}
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
+        return {key: PeerStats(peer.endpoint, None, 0, 0) for key, peer in self.read().peers.items()}
 
-    def narrow(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         pass
 
     def forwarding(self) -> Forwarding:

@@ -15,7 +15,7 @@ from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.sysctls import read_forwarding, turn_on
 from smeg.edges.wireguard.netlink_errors import device_gone
 from smeg.edges.wireguard.offer import remove_unused
-from smeg.edges.wireguard.rtnetlink import Link, Links, check_mtu, check_name, check_permission
+from smeg.edges.wireguard.rtnetlink import Link, LinkEditor, check_mtu, check_name, check_permission
 from smeg.edges.wireguard.rules_table import RulesTable
 from smeg.errors import Problem
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, RemovePeer, SetInterface, SetPeer, Table
@@ -27,7 +27,7 @@ class HostBackend(ABC):
 
     def __init__(self) -> None:
         self._spec: InterfaceSpec | None = None
-        self._links: Links | None = None
+        self._links: LinkEditor | None = None
         self._link: Link | None = None
         """The interface that `close` removes, as it was when it was opened."""
         self._watch: HostWatch | None = None
@@ -40,7 +40,7 @@ class HostBackend(ABC):
         check_mtu(spec.name, spec.mtu)
         check_permission(spec.name)
         self.close()
-        self._links = Links()
+        self._links = LinkEditor()
         try:
             self._link = self._make(spec, self._links)
             self._spec = spec
@@ -51,7 +51,7 @@ class HostBackend(ABC):
             self.close()
             raise
 
-    def look(self) -> DeviceState:
+    def read_link(self) -> DeviceState:
         """The state of the interface, without WireGuard's part. Raises `device-gone`."""
         spec, links = self._on_host()
         link = links.get(spec.name)
@@ -83,7 +83,7 @@ class HostBackend(ABC):
                     links.apply(spec.name, other)
         links.settle_after(spec, operations)
 
-    def narrow(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
+    def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         spec, links = self._on_host()
         links.narrow(spec.name, sizes)
 
@@ -104,9 +104,9 @@ class HostBackend(ABC):
         """The file descriptors that become readable when another program has changed something on this host."""
         return self._watch.descriptors if self._watch is not None else ()
 
-    def heard(self) -> bool:
+    def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
-        return self._watch is not None and self._watch.heard()
+        return self._watch is not None and self._watch.has_changed()
 
     def _keep_outsiders_away(self) -> list[Problem]:
         """Block packets to the addresses of this interface that come from outside the meshes."""
@@ -120,7 +120,7 @@ class HostBackend(ABC):
     def close(self) -> None: ...
 
     @abstractmethod
-    def _make(self, spec: InterfaceSpec, links: Links) -> Link:
+    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
         """Create the interface, or adopt an existing one."""
 
     @abstractmethod
@@ -131,7 +131,7 @@ class HostBackend(ABC):
     @abstractmethod
     def _set_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None: ...
 
-    def _put_away(self) -> None:
+    def _remove(self) -> None:
         """Remove the interface, and undo the changes that were made for it."""
         links, link, spec = self._links, self._link, self._spec
         try:
@@ -152,7 +152,7 @@ class HostBackend(ABC):
                     each.close()
             self._spec = self._links = self._link = self._watch = self._filters = self._guard = None
 
-    def _on_host(self) -> tuple[InterfaceSpec, Links]:
+    def _on_host(self) -> tuple[InterfaceSpec, LinkEditor]:
         if self._spec is None or self._links is None:
             raise device_gone("that was never opened, or closed since,")
         return self._spec, self._links

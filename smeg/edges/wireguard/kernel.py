@@ -30,13 +30,13 @@ from smeg.edges.wireguard.peer_messages import (
     HeldDevice,
     pieces,
 )
-from smeg.edges.wireguard.rtnetlink import Link, Links
+from smeg.edges.wireguard.rtnetlink import Link, LinkEditor
 from smeg.errors import LocalError
 from smeg.model.device import (
     MARK,
     DeviceState,
-    Handshake,
     InterfaceSpec,
+    PeerStats,
     RemovePeer,
     SetPeer,
 )
@@ -58,23 +58,23 @@ class KernelBackend(HostBackend):
         self._allowed_ips = AllowedIps()
 
     def read(self) -> DeviceState:
-        found, held = self.look(), self._held(self._on_host()[0].name)
+        found, held = self.read_link(), self._held(self._on_host()[0].name)
         peers = self._allowed_ips.learn(held.peers())
         return replace(found, public_key=held.public_key, listen_port=held.listen_port, fwmark=held.fwmark, peers=peers)
 
-    def handshakes(self) -> Mapping[bytes, Handshake]:
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._held(self._on_host()[0].name).handshakes(time.time())
 
     def close(self) -> None:
         try:
-            self._put_away()
+            self._remove()
         finally:
             if self._wireguard is not None:
                 self._wireguard.close()
             self._wireguard = None
             self._allowed_ips.forget()
 
-    def _make(self, spec: InterfaceSpec, links: Links) -> Link:
+    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
         return self._left_behind(links, spec) or links.create(spec.name, KIND)
 
     def _set_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
@@ -85,7 +85,7 @@ class KernelBackend(HostBackend):
             self._allowed_ips.forget()
             raise
 
-    def _left_behind(self, links: Links, spec: InterfaceSpec) -> Link | None:
+    def _left_behind(self, links: LinkEditor, spec: InterfaceSpec) -> Link | None:
         """The interface, if it exists and may be adopted. Raises `LocalError` with code `interface-taken`."""
         link = links.find(spec.name)
         if link is None:

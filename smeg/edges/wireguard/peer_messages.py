@@ -15,7 +15,7 @@ from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.attributes import attribute, attributes, nested
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
-from smeg.model.device import Handshake, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import mapped, plain
 
 MESSAGE_BYTES = 32 << 10
@@ -73,7 +73,7 @@ class HeldDevice:
         """The peers by public key."""
         return {key: _peer(key, parts) for key, parts in self.parts.items()}
 
-    def handshakes(self, now: float) -> dict[bytes, Handshake]:
+    def handshakes(self, now: float) -> dict[bytes, PeerStats]:
         """The handshakes by public key. `now` is wall-clock seconds, because WireGuard reports the wall-clock time of a
         handshake."""
         return {key: _handshake(parts[0], now) for key, parts in self.parts.items()}
@@ -156,11 +156,11 @@ def _prefix(allowed: memoryview) -> IPv6Network:
     return mapped(IPv4Network((address, length)))
 
 
-def _handshake(part: dict[int, memoryview], now: float) -> Handshake:
+def _handshake(part: dict[int, memoryview], now: float) -> PeerStats:
     seconds, nanoseconds = _TIME.unpack(part.get(_LAST_HANDSHAKE, bytes(_TIME.size)))
     (received,), (sent,) = (_U64.unpack(part.get(kind, bytes(8))) for kind in (_RECEIVED, _SENT))
     at = seconds + nanoseconds / 1e9
-    return Handshake(
+    return PeerStats(
         endpoint=_endpoint(part.get(_ENDPOINT)), age=max(now - at, 0.0) if at else None, received=received, sent=sent
     )
 

@@ -53,7 +53,7 @@ class Link:
     up: bool
 
 
-class Links:
+class LinkEditor:
     """A netlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
     called."""
 
@@ -62,7 +62,7 @@ class Links:
             self._ip = RouteSocket()
         self.routes = Routes(self._ip)
 
-    def __enter__(self) -> Links:
+    def __enter__(self) -> LinkEditor:
         return self
 
     def __exit__(

@@ -24,7 +24,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.wireguard.netlink_errors import device_gone, failure
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.errors import LocalError
-from smeg.model.device import Handshake, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.model.ipv4 import mapped, plain
 
 SOCKET_FOLDER = Path("/var/run/wireguard")
@@ -45,7 +45,7 @@ class UapiDevice:
     fwmark: int
     """0 for none."""
     peers: dict[bytes, WgPeer]
-    handshakes: dict[bytes, Handshake]
+    handshakes: dict[bytes, PeerStats]
 
 
 @dataclass(slots=True)
@@ -282,6 +282,6 @@ def _peer(key: bytes, section: _Section) -> WgPeer:
     return WgPeer(key, tuple(sorted(section.prefixes)), section.endpoint, section.keepalive, section.preshared)
 
 
-def _handshake(section: _Section, now: float) -> Handshake:
+def _handshake(section: _Section, now: float) -> PeerStats:
     age = max(now - section.handshake / 1e9, 0.0) if section.handshake else None
-    return Handshake(section.endpoint, age, section.received, section.sent)
+    return PeerStats(section.endpoint, age, section.received, section.sent)

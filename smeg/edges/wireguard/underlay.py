@@ -7,6 +7,6 @@ from smeg.edges.wireguard.port import WireGuardPort
 
 
 class Underlay(Resolver):
-    def beside(self, port: int) -> WireGuardPort:
+    def open_port(self, port: int) -> WireGuardPort:
         """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
         return WireGuardPort(port)

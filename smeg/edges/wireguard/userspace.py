@@ -21,7 +21,7 @@ from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.edges.wireguard.host_backend import HostBackend
 from smeg.edges.wireguard.netlink_errors import device_gone, failure, interface_taken, port_in_use
 from smeg.edges.wireguard.programs import chosen
-from smeg.edges.wireguard.rtnetlink import Link, Links
+from smeg.edges.wireguard.rtnetlink import Link, LinkEditor
 from smeg.edges.wireguard.uapi import (
     UapiDevice,
     UapiSocket,
@@ -35,8 +35,8 @@ from smeg.errors import LocalError
 from smeg.model.device import (
     MARK,
     DeviceState,
-    Handshake,
     InterfaceSpec,
+    PeerStats,
     RemovePeer,
     SetPeer,
 )
@@ -67,7 +67,7 @@ class UserspaceBackend(HostBackend):
         self._allowed_ips = AllowedIps()
 
     def read(self) -> DeviceState:
-        found, device = self.look(), self._device()
+        found, device = self.read_link(), self._device()
         return replace(
             found,
             public_key=device.public_key,
@@ -76,7 +76,7 @@ class UserspaceBackend(HostBackend):
             peers=self._allowed_ips.learn(device.peers),
         )
 
-    def handshakes(self) -> Mapping[bytes, Handshake]:
+    def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
 
     def close(self) -> None:
@@ -85,12 +85,12 @@ class UserspaceBackend(HostBackend):
                 self._end_process(self._socket)
                 # The process removes its socket file when it exits, but not when it is killed.
                 self._socket.path.unlink(missing_ok=True)
-            self._put_away()
+            self._remove()
         finally:
             self._socket = self._child = self._adopted = None
             self._allowed_ips.forget()
 
-    def _make(self, spec: InterfaceSpec, links: Links) -> Link:
+    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
         socket = UapiSocket(spec.name)
         link = links.find(spec.name)
         if link is not None:
@@ -111,7 +111,7 @@ class UserspaceBackend(HostBackend):
             self._allowed_ips.forget()
             raise
 
-    def _opened(self) -> tuple[InterfaceSpec, Links, UapiSocket]:
+    def _opened(self) -> tuple[InterfaceSpec, LinkEditor, UapiSocket]:
         spec, links = self._on_host()
         if self._socket is None:
             raise device_gone(spec.name)

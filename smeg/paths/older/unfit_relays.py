@@ -48,7 +48,12 @@ class UnfitRelays:
         context = self._context
         their_relays = context.client_relays(client) if context.is_decrypted(client) else None
         third = context.detours.get(their_relays.relay) if their_relays is not None else None
-        if their_relays is None or third is None or not their_relays.leads(third) or their_relays.leads(context.own):
+        if (
+            their_relays is None
+            or third is None
+            or not their_relays.carries_packets_of(third)
+            or their_relays.carries_packets_of(context.own)
+        ):
             return []
         self._asked = {key: asked for key, asked in self._asked.items() if now < asked.at + AVOIDED}
         asked = self._asked.setdefault(client, _Asked())

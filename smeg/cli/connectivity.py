@@ -12,10 +12,10 @@ from typing import Any
 import click
 
 from smeg.cli import views
-from smeg.cli.asking import Settings
 from smeg.cli.parameters import NODE, Whole, mesh_argument
 from smeg.cli.polling import poll_for
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import names_of, rows_of
 from smeg.errors import LocalError
 
@@ -33,16 +33,16 @@ _TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 @click.argument("node", type=NODE)
 @click.option("--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
 @with_settings
-def ping(settings: Settings, node: str, count: int) -> int:
+def ping(settings: CliSettings, node: str, count: int) -> int:
     """Ping a member or address, and show the path to it.
 
     The path is that of `smeg-cli why`. The exit status is 1 if there is no answer.
     """
     path = settings.ask("why", {"destination": node})
-    if settings.machine is None:
+    if settings.machine_format is None:
         views.why(path)
     command = _ping_command(path, count)
-    if settings.machine is None:
+    if settings.machine_format is None:
         click.echo()
         return FAILED if subprocess.run(command, check=False).returncode else 0
     result = ping_along(path, count)
@@ -111,7 +111,7 @@ class ConvergenceCheck:
 @mesh_argument
 @click.option("--wait", is_flag=True, help="Wait until they have, for at most --timeout (default: 60s).")
 @with_settings
-def converge(settings: Settings, mesh: str, wait: bool) -> int:
+def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     """Check whether other members have this node's changes.
 
     This node compares its copy of the mesh with those of the members it exchanges heartbeats with: eight for a peer,

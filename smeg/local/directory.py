@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import Member, Record, Standing
+from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Eviction
 from smeg.documents.signed_settings import Setting, newest
 from smeg.documents.tokens import Contact
@@ -26,7 +26,7 @@ from smeg.model.gone import Gone
 from smeg.model.members import Members
 
 
-class Neighbours:
+class MemberDirectory:
     """`own` is this node, which is among the members."""
 
     def __init__(self, own: NodeKey, mesh_name: str = "") -> None:
@@ -41,7 +41,7 @@ class Neighbours:
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
         self.evicts: Mapping[NodeKey, Eviction] = {}
-        self._credentials: Mapping[bytes, Standing] = {}
+        self._credentials: Mapping[bytes, CertifiedNode] = {}
 
     def update(self, message: m.MembersChanged | m.AuthorityChanged | m.LivenessChanged) -> None:
         match message:
@@ -61,9 +61,9 @@ class Neighbours:
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """For each invitation, all nodes that have ever joined with it, whether they are still in the mesh or not."""
         found: defaultdict[bytes, set[NodeKey]] = defaultdict(set)
-        for standing in self._credentials.values():
-            if standing.entrance is not None:
-                found[standing.entrance].add(standing.node)
+        for certified in self._credentials.values():
+            if certified.joined_with is not None:
+                found[certified.joined_with].add(certified.node)
         return found
 
     def is_alone(self) -> bool:
@@ -91,10 +91,10 @@ class Neighbours:
         known = {contact.curve for contact in first}
         # This is called after every change of a member. So of thousands only the first few are examined.
         peers = (
-            Contact(member.standing.curve, member.record.gossip)
+            Contact(member.certified.curve, member.record.gossip)
             for key, member in self._members.items()
             if key != self.own and member.role is Role.PEER and member.record.gossip
-            if member.standing.curve not in known
+            if member.certified.curve not in known
         )
         return (*first, *islice(peers, limit - len(first)))
 
@@ -131,12 +131,12 @@ class Neighbours:
 
     def outdated(self) -> list[str]:
         """The names of members that run releases 1 and 2, to which a membership ends with its certificate."""
-        return [member.record.name for member in self._members.values() if not member.record.attendance]
+        return [member.record.name for member in self._members.values() if not member.record.presence_report]
 
-    def is_time_limited(self, standing: Standing) -> bool:
+    def is_time_limited(self, certified: CertifiedNode) -> bool:
         """Whether a membership is meant to end with its certificate."""
-        issuer = self.issuers.get(standing.admin)
-        return is_time_limited(standing, issuer if isinstance(issuer, AdminCertificate) else None)
+        issuer = self.issuers.get(certified.admin)
+        return is_time_limited(certified, issuer if isinstance(issuer, AdminCertificate) else None)
 
     def is_up(self, node: NodeKey) -> bool:
         """Whether the daemon of a member answers, as far as is known."""

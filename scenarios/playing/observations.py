@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from scenarios.playing.stage import Stage
-from scenarios.playing.truth import Truth
+from scenarios.playing.truth import GroundTruth
 
 MOST_CHANGES = 200_000
 """names in the record of changes. Later ones are only counted."""
@@ -28,7 +28,7 @@ class FalseDeath:
 class Observations:
     """An `Observer`."""
 
-    def __init__(self, truth: Truth) -> None:
+    def __init__(self, truth: GroundTruth) -> None:
         self._truth = truth
         self.stage: Stage | None = None
         """Set before anything can be observed."""
@@ -50,7 +50,7 @@ class Observations:
     def _now(self) -> float:
         return self.stage.now if self.stage is not None else 0.0
 
-    def changed_mind(
+    def report_liveness(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
     ) -> None:
         now = self._now
@@ -59,7 +59,7 @@ class Observations:
         # Only pruning counts as a false death, because a client may think a silent peer down. A host that is no longer
         # a member receives nothing, so it may prune anybody.
         for subject in pruned if host in self._truth.members[mesh] else ():
-            if not self._truth.may_be_thought_dead(subject, host, now):
+            if not self._truth.may_seem_dead(subject, host, now):
                 self.false.append(FalseDeath(now, mesh, subject, host))
         self._names += len(gone) + len(back)
         if not gone and not back:
@@ -69,7 +69,7 @@ class Observations:
         else:
             self.changes.append((round(now, 6), host, mesh, gone, back))
 
-    def went_around(self, path: tuple[str, ...]) -> None:
+    def report_loop(self, path: tuple[str, ...]) -> None:
         if self._now >= 0:
             self.circles.append((self._now, path))
 

@@ -8,18 +8,18 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 
+from smeg.documents.admin_documents import LISTS
 from smeg.documents.records import MAX_ADMITTED
 from smeg.documents.removes import history_list_key, seal_evict
-from smeg.documents.rulings import LISTS
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 
 INTERVAL = 590.0
 """seconds between two lists. `is_due` is called every ten minutes."""
 
 
 class HistoryLists:
-    def __init__(self, directory: Neighbours, authority: Authority) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
         self._directory = directory
         self._authority = authority
         self._due_at: float | None = None

@@ -7,7 +7,7 @@ from random import Random
 from typing import TypeVar
 
 from scenarios.playing.stage import Stage, most_followed
-from scenarios.playing.truth import Truth
+from scenarios.playing.truth import GroundTruth
 from scenarios.script import selectors as s
 from scenarios.script.model import Script
 from scenarios.script.selectors import Selection, Selector
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class HostChooser:
-    def __init__(self, script: Script, truth: Truth, stage: Stage, seed: int) -> None:
+    def __init__(self, script: Script, truth: GroundTruth, stage: Stage, seed: int) -> None:
         self._script = script
         self._truth = truth
         self._stage = stage

@@ -22,7 +22,7 @@ _DEFAULT_TIMEOUT = 10.0
 
 
 @dataclass(slots=True)
-class Settings:
+class CliSettings:
     """The values of the shared options, which may come before the command or after it."""
 
     socket: Path | None = None
@@ -37,7 +37,7 @@ class Settings:
         return default if self.timeout is None else self.timeout
 
     @property
-    def machine(self) -> str | None:
+    def machine_format(self) -> str | None:
         """`json` or `yaml` if the output is for a program, None if it is for a person."""
         return "json" if self.json else self.format if self.format in MACHINES else None
 
@@ -49,14 +49,14 @@ class Settings:
 
     def show(self, result: Mapping[str, Any], view: Callable[[Mapping[str, Any]], None]) -> None:
         """Print a result: unchanged with --json or --format, and otherwise with `view`."""
-        if self.machine is None:
+        if self.machine_format is None:
             view(result)
         else:
             self.write(result)
 
     def write(self, content: object) -> None:
         """Print a value as JSON or YAML, depending on the options."""
-        if self.machine == "yaml":
+        if self.machine_format == "yaml":
             write_yaml(content)
         else:
             write_json(content)

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.attendance import DAY
+from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
 from smeg.membership.roster import Verdict
 

@@ -9,14 +9,14 @@ from pydantic import BaseModel, Field
 
 from smeg.api import bodies
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import Label
 from smeg.api.qr import svg
-from smeg.api.reading import Mesh
+from smeg.api.read_operations import Mesh
+from smeg.api.responses import json
+from smeg.cli.connectivity import ping_along
 from smeg.cli.exporting import made_static
 from smeg.cli.inviting import JOIN_TIMEOUT, join_arguments
-from smeg.cli.reaching import ping_along
 from smeg.cli.sharing import start_ipv4
 from smeg.local.codes import is_code, parse_code
 
@@ -37,7 +37,7 @@ class Rotated(BaseModel):
 
 
 @router.post("/meshes", status_code=201, response_model=m.MadeMesh)
-def new_mesh(daemon: Asked, body: bodies.NewMesh) -> Response:
+def new_mesh(daemon: DaemonParam, body: bodies.NewMesh) -> Response:
     """Create a mesh. This node becomes its first member and has its admin key."""
     created = daemon.ask("new-mesh", {"name": body.name})
     start_ipv4(daemon.ask, created, body.ipv4)
@@ -45,21 +45,21 @@ def new_mesh(daemon: Asked, body: bodies.NewMesh) -> Response:
 
 
 @router.post("/meshes/join", status_code=201, response_model=m.MadeMesh)
-def join_mesh(daemon: Asked, body: bodies.Joining) -> Response:
+def join_mesh(daemon: DaemonParam, body: bodies.Joining) -> Response:
     """Join a mesh with a token or a short code. Answers when this node is a member, or with the reason why not."""
     invitation = parse_code(body.token) if is_code(body.token) else body.token
     return json(daemon.ask("join-mesh", join_arguments(daemon.ask, invitation), JOIN_TIMEOUT), 201)
 
 
 @router.delete("/meshes/{mesh}", response_model=m.LeftMesh)
-def leave_mesh(daemon: Asked, mesh: Mesh) -> Response:
+def leave_mesh(daemon: DaemonParam, mesh: Mesh) -> Response:
     """Leave a mesh, and remove its interface and keys from this node. Root and admin keys stay on disk."""
     return json(daemon.ask("leave-mesh", {"mesh": mesh}))
 
 
 @router.post("/meshes/{mesh}/invites", status_code=201, response_model=m.Invite)
 def invite(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     body: bodies.Inviting,
     qr: Annotated[bool, Query(description="Include the token as a QR code.")] = False,
@@ -70,32 +70,32 @@ def invite(
 
 
 @router.post("/meshes/{mesh}/evictions", status_code=201, response_model=m.Evicted)
-def evict(daemon: Asked, mesh: Mesh, body: bodies.Evicting) -> Response:
+def evict(daemon: DaemonParam, mesh: Mesh, body: bodies.Evicting) -> Response:
     """Remove a member permanently, on all members. Needs the mesh's admin key on this node."""
     return json(daemon.ask("evict", {"mesh": mesh, **body.model_dump()}), 201)
 
 
 @router.post("/meshes/{mesh}/keys", status_code=202, response_model=Rotated)
-def rotate_key(daemon: Asked, mesh: Mesh, body: bodies.Rotating) -> Response:
+def rotate_key(daemon: DaemonParam, mesh: Mesh, body: bodies.Rotating) -> Response:
     """Replace this node's WireGuard key, and with it its address, as soon as an admin has signed the new one."""
     arguments = {"end_old": True} if body.end_old else {"overlap": body.overlap}
     return json(daemon.ask("rotate-key", {"mesh": mesh, **arguments}), 202)
 
 
 @router.put("/meshes/{mesh}/alias", response_model=m.Card)
-def put_alias(daemon: Asked, mesh: Mesh, body: bodies.Alias) -> Response:
+def put_alias(daemon: DaemonParam, mesh: Mesh, body: bodies.Alias) -> Response:
     """Give this node a second name. An alias that another member has is rejected."""
     return json(daemon.ask("put-alias", {"mesh": mesh, "alias": body.alias}))
 
 
 @router.put("/meshes/{mesh}/description", response_model=m.Card)
-def put_description(daemon: Asked, mesh: Mesh, body: bodies.Description) -> Response:
+def put_description(daemon: DaemonParam, mesh: Mesh, body: bodies.Description) -> Response:
     """Describe this node to the members."""
     return json(daemon.ask("put-description", {"mesh": mesh, "description": body.description}))
 
 
 @router.put("/meshes/{mesh}/services/{name}", response_model=m.Card)
-def set_service(daemon: Asked, mesh: Mesh, name: ServiceName, body: bodies.ServiceHere) -> Response:
+def set_service(daemon: DaemonParam, mesh: Mesh, name: ServiceName, body: bodies.ServiceHere) -> Response:
     """Announce a service of this node. An earlier announcement of it is replaced."""
     service = {"name": name.lower(), **body.model_dump()}
     return json(daemon.ask("set-service", {"mesh": mesh, "service": service}))
@@ -103,7 +103,7 @@ def set_service(daemon: Asked, mesh: Mesh, name: ServiceName, body: bodies.Servi
 
 @router.delete("/meshes/{mesh}/services/{name}", response_model=m.Card)
 def delete_service(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     name: ServiceName,
     protocol: Annotated[Literal["tcp", "udp"] | None, Query(description="Only this protocol. Default: both.")] = None,
@@ -115,7 +115,7 @@ def delete_service(
 
 @router.post("/meshes/{mesh}/devices", status_code=201, response_model=m.MadeDevice)
 def add_device(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     body: bodies.NewDevice,
     qr: Annotated[bool, Query(description="Include the file as a QR code, for a phone.")] = False,
@@ -127,18 +127,18 @@ def add_device(
 
 
 @router.delete("/meshes/{mesh}/devices/{name}", response_model=m.DeletedDevice)
-def delete_device(daemon: Asked, mesh: Mesh, name: Annotated[Label, Path(examples=["phone"])]) -> Response:
+def delete_device(daemon: DaemonParam, mesh: Mesh, name: Annotated[Label, Path(examples=["phone"])]) -> Response:
     """Remove a device that this node has added."""
     return json(daemon.ask("delete-static", {"mesh": mesh, "name": name}))
 
 
 @router.post("/reload", response_model=m.Reloaded)
-def reload(daemon: Asked) -> Response:
+def reload(daemon: DaemonParam) -> Response:
     """Have the daemon read its configuration file again, without dropping a tunnel."""
     return json(daemon.ask("reload"))
 
 
 @router.post("/pings", response_model=m.Pinged)
-def ping(daemon: Asked, body: bodies.Pinging) -> Response:
+def ping(daemon: DaemonParam, body: bodies.Pinging) -> Response:
     """Ping a member or an address through the mesh, and show the path to it."""
     return json(ping_along(daemon.ask("why", {"destination": body.node}), body.count))

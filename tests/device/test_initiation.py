@@ -1,12 +1,12 @@
-"""A knock at a real WireGuard interface: the interface answers its peers, and nobody else."""
+"""A handshake initiation for a real WireGuard interface: the interface answers its peers, and nobody else."""
 
 from __future__ import annotations
 
 import os
 import sys
 
+from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
-from smeg.edges.gossip.knock import answers, knock
 
 PORT = 51820
 OWN, KNOCKING, STRANGE = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
@@ -23,11 +23,12 @@ def main() -> None:
     import time
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
-        for secret, index, patience in ((KNOCKING, 7, 5.0), (STRANGE, 8, 0.5)):
+        for secret, patience in ((KNOCKING, 5.0), (STRANGE, 0.5)):
+            entropy = os.urandom(ENTROPY)
             one.settimeout(patience)
-            one.sendto(knock(secret, x25519_public(OWN), index, time.time(), os.urandom), ("127.0.0.1", PORT))
+            one.sendto(initiation(secret, x25519_public(OWN), time.time(), entropy), ("127.0.0.1", PORT))
             try:
-                print(answers(one.recv(200), index))
+                print(answered(one.recv(200), entropy))
             except TimeoutError:
                 print(None)
 
@@ -42,9 +43,11 @@ def test_an_interface_answers_only_the_expected_key() -> None:
 
 
 def test_only_an_answer_to_this_packet_is_one() -> None:
-    assert answers(bytes([3, 0, 0, 0, 7, 0, 0, 0]), 7)
-    assert not answers(bytes([3, 0, 0, 0, 7, 0, 0, 0]), 8)
-    assert not answers(b"", 0)
+    entropy = bytes(range(ENTROPY))
+    cookie = (bytes([3, 0, 0, 0]) + entropy[-4:]).ljust(64, b"\0")
+    assert answered(cookie, entropy)
+    assert not answered(cookie, bytes(ENTROPY))
+    assert not answered(b"", entropy)
 
 
 if __name__ == "__main__":

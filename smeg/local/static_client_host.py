@@ -32,7 +32,7 @@ class StaticClientHost:
         self._version = 0
 
     def update(self, message: Message) -> None:
-        self._devices.hear(message)
+        self._devices.update(message)
 
     def find(self, name: str) -> StaticClient | None:
         """The device of any peer with this name or address. Raises `LocalError` if there are several."""
@@ -47,15 +47,15 @@ class StaticClientHost:
 
     def change(self, request: m.Request, now: float) -> list[Message]:
         """Add or remove a device, as the user asks. Raises `LocalError`."""
-        stored, record, standing = self._saving.stored, self._publishing.record, self._publishing.writer.standing
-        if standing.role is not Role.PEER or not record.wireguard:
+        stored, record, certified = self._saving.stored, self._publishing.record, self._publishing.writer.certified
+        if certified.role is not Role.PEER or not record.wireguard:
             hint = "do this on a peer of the mesh"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
         if self._saving.is_pending(Purpose.STATIC_CLIENTS):
             raise LocalError("busy", "another change of devices is still being saved", "try again in a moment")
         wall = self._authority.wall()
         # A member may stay after its certificate has ended.
-        until = standing.expires if standing.expires > wall else wall + TERM
+        until = certified.expires if certified.expires > wall else wall + TERM
         after = revised(stored.statics, request.command, request.arguments, wall, until)
         result: dict[str, object] = {"name": request.arguments.get("name")}
         if request.command == "add-static":

@@ -8,7 +8,7 @@ from dataclasses import replace
 from ipaddress import IPv6Address
 from typing import Protocol
 
-from actors.device_relay import WireGuardPort
+from actors.device_port import WireGuardPort
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.desired_state import View, wanted
@@ -26,20 +26,20 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.messages.paths import LOCALHOST
-from smeg.model.device import DeviceState, Handshake, WgPeer
+from smeg.model.device import DeviceState, PeerStats, WgPeer
 from smeg.model.static_clients import StaticClient, still_valid
 
 
 class Underlay(Resolver, Protocol):
     """The network below the mesh, in which members have their endpoints."""
 
-    def own_places(self, port: int) -> tuple[Endpoint, ...]:
+    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this UDP port at this host's own addresses."""
 
-    def talked(self, interface: str) -> frozenset[IPv6Address]:
+    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         """Some of the addresses in packets that have passed the interface since the last call."""
 
-    def talk_descriptor(self) -> int | None:
+    def traffic_descriptor(self) -> int | None:
         """A descriptor that can be read as soon as a packet passes the interface. None if this cannot be noticed."""
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
@@ -48,13 +48,13 @@ class Underlay(Resolver, Protocol):
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
         """The echo replies since the last call: the sender, the number, and the seconds until the reply."""
 
-    def knock(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
 
-    def answers(self) -> list[tuple[Endpoint, bytes]]:
+    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to such packets since the last call, with their senders."""
 
-    def beside(self, port: int) -> WireGuardPort:
+    def open_port(self, port: int) -> WireGuardPort:
         """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
 
     def listen(self, resolved: Callable[[], None]) -> None:
@@ -63,7 +63,7 @@ class Underlay(Resolver, Protocol):
     def close(self) -> None: ...
 
 
-class Target:
+class InterfacePlanner:
     """`wall` gives seconds since 1970."""
 
     def __init__(
@@ -109,7 +109,7 @@ class Target:
                 self.view = replace(before, pruned=message.pruned, down=message.down)
             case m.PathsChanged():
                 self.view = replace(before, detours=message.hops, dialled=message.dialled)
-                self.endpoints.agreed(message.dialled, message.also_at)
+                self.endpoints.agreed(message.dialled, message.extra_endpoints)
                 self._wanted_by_tcp = message.by_tcp
                 self._update_diverted()
                 self._update_tcp()
@@ -121,7 +121,7 @@ class Target:
                 return self._update_tcp() or before_served != message.served
             case m.LinksMade():
                 self.endpoints.gossip_hosts = message.hosts
-            case m.MembersFoundAt() if self.endpoints.found_at(message.places, before.members):
+            case m.MembersFoundAt() if self.endpoints.found_at(message.endpoints, before.members):
                 return True
             case m.RoutesChanged():
                 self.view = replace(before, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4)
@@ -145,7 +145,7 @@ class Target:
         if silent != self.view.silent:
             self.view = replace(self.view, silent=silent)
 
-    def take_over(self, left: DeviceState, stats: Mapping[bytes, Handshake]) -> None:
+    def take_over(self, left: DeviceState, stats: Mapping[bytes, PeerStats]) -> None:
         """Take over the interface as it was opened. Peers with a session keep the endpoints that WireGuard uses."""
         self.view = replace(self.view, listen_port=left.listen_port)
         if left.peers and not self._preshared.version:
@@ -155,7 +155,7 @@ class Target:
         self.endpoints.take_over({key: each.endpoint for key, each in recent.items() if each.endpoint is not None})
         self._inherited = {key: peer for key, peer in left.peers.items() if key in recent}
 
-    def inherited_paths(self) -> list[m.PathsLeft]:
+    def inherited_paths(self) -> list[m.PathsInherited]:
         """The paths that the earlier daemon had agreed on with others. They are reported once, as soon as the members
         are known."""
         if self._inherited is None or self.view.own not in self.view.members:
@@ -167,7 +167,7 @@ class Target:
         dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
         if hops:
             self.view = replace(self.view, detours=hops, dialled=dialled)
-        return [m.PathsLeft(self.view.mesh, hops, dialled)]
+        return [m.PathsInherited(self.view.mesh, hops, dialled)]
 
     def _update_tcp(self) -> bool:
         """Work out which members' packets take the gossip connection. Returns whether that has changed."""
@@ -210,9 +210,11 @@ class Target:
             return {}
         members = self.view.members.table.items()
         return {
-            key: m.Silence(trial.since, tuple(at for at in trial.tried if at.host != LOCALHOST or at in member.places))
+            key: m.Silence(
+                trial.since, tuple(at for at in trial.tried if at.host != LOCALHOST or at in member.direct_endpoints)
+            )
             for key, member in members
-            if (trial := trials.get(member.standing.wireguard)) is not None and key not in self.relayed
+            if (trial := trials.get(member.certified.wireguard)) is not None and key not in self.relayed
         }
 
     def state(self, now: float) -> DeviceState | None:
@@ -248,7 +250,7 @@ class Target:
     @property
     def decrypted_members(self) -> frozenset[NodeKey]:
         """The members whose packets relays have to decrypt."""
-        return Relays(self.view.members, self.view.pruned).all_read()
+        return Relays(self.view.members, self.view.pruned).decrypted_members()
 
     @property
     def diverted(self) -> set[NodeKey]:
@@ -263,7 +265,7 @@ class Target:
         for member in map(self.view.members.get, self.diverted | answers_again):
             if member is None:
                 continue
-            found[member.standing.wireguard] = self._underlay.candidates(self.endpoints.known(member, self.view), now)
+            found[member.certified.wireguard] = self._underlay.candidates(self.endpoints.known(member, self.view), now)
         return found
 
     def proven(self, answered: Mapping[bytes, Endpoint]) -> frozenset[NodeKey]:
@@ -271,7 +273,7 @@ class Target:
         found = set()
         for key in self.diverted:
             member = self.view.members[key]
-            endpoint = answered.get(member.standing.wireguard)
+            endpoint = answered.get(member.certified.wireguard)
             if endpoint is not None:
                 found.add(key)
                 self.endpoints.use(member, endpoint, self.view)
@@ -307,12 +309,12 @@ class Target:
 
     def wireguard_keys(self, members: Iterable[NodeKey]) -> dict[NodeKey, bytes]:
         known = ((key, self.view.members.get(key)) for key in members)
-        return {key: member.standing.wireguard for key, member in known if member is not None}
+        return {key: member.certified.wireguard for key, member in known if member is not None}
 
-    def direct_handshakes(self, stats: Mapping[bytes, Handshake]) -> frozenset[NodeKey]:
+    def direct_handshakes(self, stats: Mapping[bytes, PeerStats]) -> frozenset[NodeKey]:
         """Members with a tunnel by agreement that has completed a handshake."""
         known = ((key, self.view.members.get(key)) for key in self.view.dialled if key not in self.relayed)
-        found = ((key, stats.get(member.standing.wireguard)) for key, member in known if member is not None)
+        found = ((key, stats.get(member.certified.wireguard)) for key, member in known if member is not None)
         return frozenset(key for key, tunnel in found if tunnel is not None and tunnel.age is not None)
 
     def tunnels_to(self, members: Iterable[NodeKey]) -> set[bytes]:

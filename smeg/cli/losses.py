@@ -9,8 +9,8 @@ from typing import Any, TypeVar
 
 import click
 
-from smeg.cli.asking import Settings
 from smeg.cli.program import Ask, report
+from smeg.cli.settings import CliSettings
 from smeg.cli.tables import rows_of
 from smeg.errors import LocalError
 
@@ -35,7 +35,7 @@ def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
         return []
 
 
-def warn_of_losses(settings: Settings, mesh: str, node: str | None, yes: bool) -> None:
+def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool) -> None:
     """Report what the mesh would lose without `node`, or without this node if that is None.
 
     At a terminal, the user then has `PAUSE` seconds to stop the command. There is no question to answer, because

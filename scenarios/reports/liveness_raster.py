@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from scenarios.playing.truth import Standing
+from scenarios.playing.truth import HostState
 from scenarios.reports.run import RunData
 
 COLUMNS = 960
@@ -70,7 +70,7 @@ class _Beliefs:
         for host in self._state:
             if self._up(host):
                 self._running.update(self._meshes[host])
-        off = [host for host, state in self._state.items() if state == Standing.OFF.value]
+        off = [host for host, state in self._state.items() if state == HostState.OFF.value]
         for host in self._state if off else ():
             if self._up(host):
                 self._believe(host, {(one, mesh) for one in off for mesh in self._shared(host, one)}, set())
@@ -99,7 +99,7 @@ class _Beliefs:
         return {host: bytes(row) for host, row in self._drawn.items()}
 
     def _up(self, host: str) -> bool:
-        return self._state[host] == Standing.UP.value
+        return self._state[host] == HostState.UP.value
 
     def _shared(self, one: str, other: str) -> list[str]:
         return [mesh for mesh in self._meshes[one] if mesh in self._meshes[other]]
@@ -125,7 +125,7 @@ class _Beliefs:
         if was_up:
             self._dead.subtract(one for one, _ in known)
             self._running.subtract(self._meshes[host])
-        if self._state[host] in (Standing.DOWN.value, Standing.OFF.value):
+        if self._state[host] in (HostState.DOWN.value, HostState.OFF.value):
             known.clear()  # The daemon starts anew, so it thinks nobody dead yet.
         self._state[host] = state
         if self._up(host):
@@ -135,7 +135,7 @@ class _Beliefs:
 
     def _value(self, host: str) -> int:
         state = self._state[host]
-        if state not in (kind.value for kind in Standing):
+        if state not in (kind.value for kind in HostState):
             return OUTSIDE
         able = sum(self._running[mesh] for mesh in self._meshes[host]) - self._up(host) * len(self._meshes[host])
         count = self._dead[host]
@@ -164,15 +164,15 @@ def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
         if event.verb not in ("stop", "kill", "power-off") or not event.hosts:
             continue
         states = _states_at(run, event.until)
-        subjects = {host for host in event.hosts if states[host] in (Standing.DOWN.value, Standing.OFF.value)}
+        subjects = {host for host in event.hosts if states[host] in (HostState.DOWN.value, HostState.OFF.value)}
         end = min((other.at for other in run.events if other.at > event.until and other.verb == "start"
                    and subjects & set(other.hosts)), default=run.seconds)  # fmt: skip
         meshes = {site.name: {run.meshes[place] for place in site.meshes} for site in run.before}
-        up = Counter(mesh for host in run.hosts if states[host] == Standing.UP.value for mesh in meshes[host])
+        up = Counter(mesh for host in run.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
         pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])
         times: dict[tuple[str, str, str], float] = {}
         for at, by, mesh, gone, _ in run.changes:
-            if event.at <= at < end and states[by] == Standing.UP.value:
+            if event.at <= at < end and states[by] == HostState.UP.value:
                 for host in subjects.intersection(gone):
                     times.setdefault((host, by, mesh), at - event.at)
         if pairs and times:

@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.admins import Admins
 from smeg.local.authority import Authority
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.progress import Progress, State
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Purpose, Saving
@@ -34,7 +34,7 @@ class Leaving:
 
     def __init__(
         self,
-        directory: Neighbours,
+        directory: MemberDirectory,
         progress: Progress,
         publishing: Publishing,
         saving: Saving,
@@ -72,7 +72,7 @@ class Leaving:
 
 
 def list_losses(
-    directory: Neighbours, admins: Admins, authority: Authority, request: m.Request, now: float
+    directory: MemberDirectory, admins: Admins, authority: Authority, request: m.Request, now: float
 ) -> list[Message]:
     """Answer with what the mesh would lose together with a member: its last admin, or the root key."""
     node = request.arguments.get("node")
@@ -80,7 +80,7 @@ def list_losses(
     return [m.Reply(request.ticket, {"losses": [asdict(problem) for problem in found]})]
 
 
-def _losses(directory: Neighbours, admins: Admins, authority: Authority, text: str | None) -> list[Problem]:
+def _losses(directory: MemberDirectory, admins: Admins, authority: Authority, text: str | None) -> list[Problem]:
     """The warnings for the member that `text` names. Without `text`, for this node."""
     everybody, mesh = directory.everybody(), directory.mesh_name
     try:

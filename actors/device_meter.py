@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 from math import inf
 
-from actors.device_target import Target, Underlay
+from actors.device_planner import InterfacePlanner, Underlay
 from actors.interface import Interface
 from smeg import messages as m
 from smeg.core import Message
@@ -25,10 +25,10 @@ HOST_PING_WAIT = 0.2
 
 
 class PathMeter:
-    def __init__(self, interface: Interface, target: Target, underlay: Underlay) -> None:
+    def __init__(self, interface: Interface, target: InterfacePlanner, underlay: Underlay) -> None:
         self._name = interface.name
         self._interface = interface
-        self._target = target
+        self._planner = target
         self._underlay = underlay
         self._paths = MeasuredPaths()
         self._sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
@@ -44,9 +44,9 @@ class PathMeter:
     def used(self, members: Iterable[NodeKey], now: float) -> None:
         """This host exchanges packets with these members. If only small packets get through to one that uses a relay,
         the path to the relay may be the reason, so it is measured, too."""
-        relayed = self._target.relayed
+        relayed = self._planner.relayed
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
-        self._paths.used({*members, *relays}, self._target.view.mtu, now)
+        self._paths.used({*members, *relays}, self._planner.view.mtu, now)
 
     def moved(self) -> None:
         """Packets may take other paths from now on."""
@@ -54,7 +54,7 @@ class PathMeter:
 
     def ping_host(self, key: NodeKey, now: float) -> None:
         """Test whether the host of a member is up."""
-        member = self._target.view.members.get(key)
+        member = self._planner.view.members.get(key)
         if member is not None:
             self._underlay.echo(self._name, member.address, HOST_PING, SMALL)
             self._answers_at = now + HOST_PING_WAIT
@@ -63,7 +63,7 @@ class PathMeter:
         """Read the answers, send the echo requests that are due, and report the results."""
         if not schedule.is_due(min(self._answers_at, self._paths.next_deadline())):
             return []
-        members, now, out = self._target.view.members, schedule.now, list[Message]()
+        members, now, out = self._planner.view.members, schedule.now, list[Message]()
         self._answers_at = inf
         for address, number, seconds in self._underlay.echoes():
             key = members.at(address)
@@ -76,7 +76,7 @@ class PathMeter:
                 self._underlay.echo(self._name, members[echo.to].address, echo.number, echo.size)
         device = self._interface.without_peers()
         if device is not None:
-            sizes = route_sizes(self._target.view, device, self._paths.sizes())
+            sizes = route_sizes(self._planner.view, device, self._paths.sizes())
             if sizes != self._sizes and self._interface.limit_packet_sizes(sizes):
                 self._sizes = sizes
         paths = self._paths.quality()

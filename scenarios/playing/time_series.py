@@ -9,8 +9,8 @@ from collections import Counter
 from statistics import median_low
 from typing import Any
 
-from scenarios.playing.stage import Act, Stage, most_followed
-from scenarios.playing.truth import Standing, Truth
+from scenarios.playing.stage import PlannedAct, Stage, most_followed
+from scenarios.playing.truth import GroundTruth, HostState
 from scenarios.script import actions as a
 from scenarios.script.model import Script
 
@@ -23,7 +23,7 @@ OUTSIDE = "outside"
 
 
 class TimeSeries:
-    def __init__(self, script: Script, truth: Truth, stage: Stage) -> None:
+    def __init__(self, script: Script, truth: GroundTruth, stage: Stage) -> None:
         self._truth = truth
         self._stage = stage
         self._meshes = tuple(script.meshes)
@@ -43,7 +43,7 @@ class TimeSeries:
         self._sent = dict(self._stage.sent())
         self._take_sample(0.0)
 
-    def done(self, act: Act, event: int, now: float) -> None:
+    def done(self, act: PlannedAct, event: int, now: float) -> None:
         """An action was carried out. `event` is the index of its event in the timeline."""
         if len(self._actions) < MAX_CHANGES:
             self._actions.append((round(now, 6), event, act.undo))
@@ -119,9 +119,9 @@ class TimeSeries:
         return [*most_followed(views), len(members), len(running), *spread]
 
     def _state(self, host: str) -> str:
-        standing = self._truth.standing[host]
+        state = self._truth.host_states[host]
         member = any(host in members for members in self._truth.members.values())
-        return standing.value if member or standing in (Standing.OFF, Standing.DOWN) else OUTSIDE
+        return state.value if member or state in (HostState.OFF, HostState.DOWN) else OUTSIDE
 
     def _topology(self) -> list[list[Any]]:
         """For each host: its state, the indexes of its meshes in the list, and its relay if it is a client."""

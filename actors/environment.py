@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Network
 from typing import Literal
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.device_target import Underlay
+from actors.device_planner import Underlay
 from actors.interface import OpenBackend
 from actors.routing_table import RoutingTableActor
 from actors.store import Disk
@@ -71,17 +71,17 @@ def new_ledger(mesh: str) -> Ledger:
 class Reloaded:
     """The result of reading the configuration again."""
 
-    cast: Cast
+    cast: ActorEnvironment
     at_once: tuple[str, ...]
     """The keys whose new values apply at once."""
     restart: tuple[str, ...]
     """The keys whose new values apply after a restart."""
-    replaced: tuple[Role, ...]
+    replaced: tuple[ActorKind, ...]
     """The optional actors whose keys have changed. Each ends, and starts again if the new configuration wants it."""
 
 
 @dataclass(frozen=True, slots=True)
-class Cast:
+class ActorEnvironment:
     settings: Settings
     open_disk: Callable[[], Disk]
     gossip: MakeEdge
@@ -121,15 +121,15 @@ class Cast:
     remove_later: Callable[[], None] = lambda: None
     """Removes the interfaces that an ending daemon leaves, after a while and unless another daemon runs by then."""
 
-    def optional(self) -> dict[Role, MakeEdge]:
+    def optional(self) -> dict[ActorKind, MakeEdge]:
         """The optional actors of the daemon that are configured."""
         found = {
-            Role.PROBER: self.prober,
-            Role.PORT_MAPPING: self.port_mapping,
-            Role.DNS: self.dns,
-            Role.METRICS: self.metrics,
-            Role.HOSTS: self.hosts,
-            Role.EXIT: self.exit,
-            Role.RULES: self.rules,
+            ActorKind.PROBER: self.prober,
+            ActorKind.PORT_MAPPING: self.port_mapping,
+            ActorKind.DNS: self.dns,
+            ActorKind.METRICS: self.metrics,
+            ActorKind.HOSTS: self.hosts,
+            ActorKind.EXIT: self.exit,
+            ActorKind.RULES: self.rules,
         }
         return {role: make for role, make in found.items() if make is not None}

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from actors.address import Role
+from actors.address import ActorKind
 from actors.base import Actor, CoreActor
-from actors.cast import Cast
 from actors.device import DeviceActor, DeviceSettings
+from actors.environment import ActorEnvironment
 from actors.meshes import MAX_MESHES, MeshEntry
 from actors.paths import PathsActor
 from actors.runtime import Runtime
@@ -21,7 +21,7 @@ from smeg.documents.keys import NodeKey, node_key
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, MeshSettings, Wish
+from smeg.local.settings import Keys, MeshSettings, RoleSetting
 from smeg.membership.core import Membership
 from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
@@ -37,7 +37,7 @@ DEFAULT_GOSSIP_PORT = 51800
 class ActorFactory:
     """`Node` fills in the attributes as it learns them."""
 
-    def __init__(self, runtime: Runtime, cast: Cast) -> None:
+    def __init__(self, runtime: Runtime, cast: ActorEnvironment) -> None:
         self._runtime = runtime
         self.cast = cast
         self.keys: Keys | None = None
@@ -61,29 +61,29 @@ class ActorFactory:
         # Before Gossip has started, no mesh is started, but interfaces of an earlier daemon are still removed.
         return self.gossip or m.GossipReady(0, ())
 
-    def make_daemon_actor(self, role: Role) -> Actor:
+    def make_daemon_actor(self, role: ActorKind) -> Actor:
         runtime, cast = self._runtime, self.cast
-        if role is Role.STORE:
+        if role is ActorKind.STORE:
             return StoreActor(runtime, cast.open_disk)
-        if role is Role.ROUTING:
+        if role is ActorKind.ROUTING:
             return cast.routing(
                 runtime, "", RoutingTable(self._own, cast.settings.routes, runtime.wall, cast.verifier())
             )
-        return {Role.GOSSIP: cast.gossip, Role.CONTROL: cast.control, **cast.optional()}[role](self._keys)
+        return {ActorKind.GOSSIP: cast.gossip, ActorKind.CONTROL: cast.control, **cast.optional()}[role](self._keys)
 
-    def make_mesh_actor(self, role: Role, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
+    def make_mesh_actor(self, role: ActorKind, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
         """`others`: the meshes whose ports are taken."""
         mesh = entry.stored.id
         match role:
-            case Role.DEVICE:
+            case ActorKind.DEVICE:
                 return self._device(entry, others)
-            case Role.PATHS:
+            case ActorKind.PATHS:
                 return self._paths(mesh)
-            case Role.MEMBERSHIP:
+            case ActorKind.MEMBERSHIP:
                 return CoreActor(self._runtime, mesh, self._membership(entry.stored), role)
-            case Role.HEARTBEAT:
+            case ActorKind.HEARTBEAT:
                 return CoreActor(self._runtime, mesh, self._heartbeat(mesh), role)
-            case Role.MESH:
+            case ActorKind.MESH:
                 return CoreActor(self._runtime, mesh, self._mesh(entry), role)
         raise AssertionError(f"{role} is no actor of a mesh")
 
@@ -122,7 +122,7 @@ class ActorFactory:
             Mode(settings.forwarding),
             settings.routes.of(stored.id, stored.name).bridge,
             bool(settings.routes.behind),
-            replace(settings.hooks.of(stored.id, stored.name), told=variables),
+            replace(settings.hooks.of(stored.id, stored.name), variables=variables),
             tuple(sorted(settings.routes.behind)),
             settings.packet_filter == "manage",
         )
@@ -170,10 +170,10 @@ class ActorFactory:
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         # Either no other member has said where it sees this host, or the router may still open ports.
         provisional = (asks and not self.seen) or self.cast.port_mapping is not None
-        role = Wish(settings.role)
-        if role is Wish.AUTO and settings.routes.leads_on:
+        role = RoleSetting(settings.role)
+        if role is RoleSetting.AUTO and settings.routes.leads_on:
             # A client forwards nothing, but this node is configured to forward packets.
-            role = Wish.PEER
+            role = RoleSetting.PEER
         return MeshSettings(settings.name, role, gossip, settings.keepalive, provisional)
 
     def _gossip_ports(self) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Attendance: once a month each member writes into its record the date, and which members it sees.
+"""Presence reports: once a month each member writes into its record the date, and which members it sees.
 
 So a mesh without an admin knows which members are still there (`smeg.membership.presence`). Nodes of releases 1 and 2
 keep this field of a record and pass it on, without reading it.
@@ -27,7 +27,7 @@ MAX_PACKED = _DAYS.size + MAX_NAMED * _NAMED.size
 
 
 @dataclass(frozen=True, slots=True)
-class Attendance:
+class PresenceReport:
     day: int
     """The day on which the node wrote this, in days since 1970."""
     since: int
@@ -42,12 +42,12 @@ class Attendance:
         return _DAYS.pack(min(self.day, MAX_DAY), min(self.since, MAX_DAY)) + b"".join(seen)
 
 
-def read_attendance(packed: bytes) -> Attendance | None:
+def read_presence_report(packed: bytes) -> PresenceReport | None:
     """Unpack an attendance. None if it is empty or malformed."""
     if not _DAYS.size <= len(packed) <= MAX_PACKED or (len(packed) - _DAYS.size) % _NAMED.size:
         return None
     day, since = _DAYS.unpack_from(packed)
-    return Attendance(day, since, dict(_NAMED.iter_unpack(packed[_DAYS.size :])))
+    return PresenceReport(day, since, dict(_NAMED.iter_unpack(packed[_DAYS.size :])))
 
 
 def attendance_in(value: object) -> bytes:
@@ -59,4 +59,4 @@ def attendance_in(value: object) -> bytes:
         packed = from_base64(value)
     except ValueError:
         return b""
-    return packed if read_attendance(packed) is not None else b""
+    return packed if read_presence_report(packed) is not None else b""

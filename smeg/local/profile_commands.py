@@ -10,9 +10,9 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import node_id
-from smeg.documents.card import PROTOCOLS, Card, read_service
+from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.errors import LocalError, Problem
-from smeg.local.neighbours import Neighbours
+from smeg.local.directory import MemberDirectory
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Purpose, Saving
 from smeg.notation import ordinary
@@ -21,7 +21,7 @@ COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
 
 
 def change(
-    directory: Neighbours, publishing: Publishing, saving: Saving, request: m.Request, now: float
+    directory: MemberDirectory, publishing: Publishing, saving: Saving, request: m.Request, now: float
 ) -> list[Message]:
     """Carry out one of `COMMANDS`, and publish the new card at once. Raises `LocalError`."""
     if saving.is_pending(Purpose.CARD):
@@ -43,7 +43,7 @@ def change(
     return saving.save_files(Purpose.CARD, changed, now, publish=(record.raw,), reply=reply, on_failed=failed)
 
 
-def _check_alias_is_free(directory: Neighbours, alias: str) -> None:
+def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
     """Raise `LocalError` if another member has this alias, or has it as its name: an alias takes precedence."""
     own_name = next((member.record.name for member in directory.members() if member.key == directory.own), None)
     for member in directory.members():
@@ -61,7 +61,7 @@ def _check_alias_is_free(directory: Neighbours, alias: str) -> None:
         raise LocalError("alias-taken", message, hint)
 
 
-def revised(card: Card, command: str, arguments: Mapping[str, Any]) -> Card:
+def revised(card: NodeProfile, command: str, arguments: Mapping[str, Any]) -> NodeProfile:
     """The card after one of `COMMANDS`. Raises `LocalError`: `bad-argument`, `unknown-service`."""
     try:
         match command, arguments:
@@ -79,11 +79,11 @@ def revised(card: Card, command: str, arguments: Mapping[str, Any]) -> Card:
     raise LocalError("bad-argument", f"{command} needs a value", f"see `smeg-cli {command} --help`")
 
 
-def _without(card: Card, name: str, protocol: object) -> Card:
+def _without(card: NodeProfile, name: str, protocol: object) -> NodeProfile:
     gone = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
-    rest = tuple(service for service in card.services if service.place not in gone)
+    rest = tuple(service for service in card.services if service.name_and_protocol not in gone)
     if rest == card.services:
-        known = ", ".join("/".join(service.place) for service in card.services) or "none"
+        known = ", ".join("/".join(service.name_and_protocol) for service in card.services) or "none"
         raise LocalError(
             "unknown-service", f"this node does not announce a service {name[:40]!r}", f"this node announces {known}"
         )

@@ -9,16 +9,16 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
-from smeg.documents.attendance import DAY, Attendance
+from smeg.documents.admin_documents import part_of, seal_confirmation
 from smeg.documents.certificates import EVERYWHERE, Grant, new_countersignature, new_invite, new_node
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret, new_secret, node_key
+from smeg.documents.presence_reports import DAY, PresenceReport
 from smeg.documents.records import seal_record
-from smeg.documents.rulings import part_of, seal_confirmation
 from smeg.documents.signing import Document, parse
-from smeg.local.authority import found
-from smeg.local.settings import MeshSettings, Wish
+from smeg.local.authority import create_mesh
+from smeg.local.settings import MeshSettings, RoleSetting
 
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820
@@ -47,7 +47,7 @@ class Papers:
         self._founder = identity
         self._since, self._expires = wall - AGE, wall + LIFETIME
         wireguard = new_secret(entropy)
-        self.mesh = found(name, identity, curve, wireguard, name, WIREGUARD_PORT, entropy, self._since)
+        self.mesh = create_mesh(name, identity, curve, wireguard, name, WIREGUARD_PORT, entropy, self._since)
         assert self.mesh.admin_seed is not None
         admin, own = (parse(raw)[0] for raw in self.mesh.admission)
         self._admin, self.credential = admin, own.hash
@@ -92,12 +92,12 @@ class Papers:
     ) -> bytes:
         """The first record of a node, with `extra` fields. A client publishes no endpoints, but the peers that relay
         for it."""
-        settings = MeshSettings(name, Wish(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
+        settings = MeshSettings(name, RoleSetting(role), (Endpoint(address, GOSSIP_PORT),), keepalive=25)
         own = settings.own_record(role, WIREGUARD_PORT)
         if role is NodeRole.CLIENT:
             own = replace(own, gossip=(), wireguard=(), via=via)
         if extra is not None:
             own = replace(own, extra=extra)
         today = self._since // DAY
-        own = replace(own, attendance=Attendance(today, today).packed())
+        own = replace(own, presence_report=PresenceReport(today, today).packed())
         return seal_record(self.mesh.id, own, 1, credential, identity, node_key(identity)).raw

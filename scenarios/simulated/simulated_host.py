@@ -8,10 +8,10 @@ from dataclasses import dataclass, replace
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any, Protocol
 
-from actors.address import Addressable, Role
+from actors.address import ActorKind, Addressable
 from actors.base import Actor
-from actors.cast import Cast
-from actors.own_addresses import LOOK_SOON
+from actors.environment import ActorEnvironment
+from actors.own_addresses import REFRESH_SOON
 from actors.rules import RulesActor
 from scenarios.simulated.gossip import Moved, SimulatedGossip
 from scenarios.simulated.internet import InternetUnderlay, Site
@@ -39,7 +39,7 @@ RECONNECT_DELAY = 2.0
 class Counted(DryRunBackend):
     """An interface that is counted by its host."""
 
-    _host: Player
+    _host: SimulatedHost
 
     def open(self, spec: InterfaceSpec) -> None:
         super().open(spec)
@@ -58,7 +58,7 @@ class Counted(DryRunBackend):
 
 
 class CountedDevice(Counted, SimulatedDevice):
-    def __init__(self, host: Player) -> None:
+    def __init__(self, host: SimulatedHost) -> None:
         super().__init__(host.world.runtime, host.speak)
         self._host = host
 
@@ -66,7 +66,7 @@ class CountedDevice(Counted, SimulatedDevice):
 class CountedTunnels(Counted, CarriedDevice):
     """A counted interface whose tunnels shake hands."""
 
-    def __init__(self, host: Player, wireguard: WireGuard) -> None:
+    def __init__(self, host: SimulatedHost, wireguard: WireGuard) -> None:
         super().__init__(host.name, wireguard)
         self._host = host
 
@@ -90,30 +90,30 @@ class HostObserver(Protocol):
 
     def liveness_changed(
         self,
-        player: Player,
+        player: SimulatedHost,
         mesh: str,
         gone: frozenset[NodeKey],
         back: frozenset[NodeKey],
         pruned: frozenset[NodeKey],
     ) -> None: ...
 
-    def device_applied(self, player: Player, mesh: str, plan: DeviceState) -> None: ...
+    def device_applied(self, player: SimulatedHost, mesh: str, plan: DeviceState) -> None: ...
 
-    def keepalive_sent(self, player: Player, key: bytes, peer: WgPeer) -> bool: ...
+    def keepalive_sent(self, player: SimulatedHost, key: bytes, peer: WgPeer) -> bool: ...
 
-    def removed(self, player: Player, device: DeviceState) -> None: ...
+    def removed(self, player: SimulatedHost, device: DeviceState) -> None: ...
 
-    def noticed(self, player: Player, what: str) -> None: ...
+    def noticed(self, player: SimulatedHost, what: str) -> None: ...
 
 
-class Player(Host):
+class SimulatedHost(Host):
     """A host of a script. `planned`: whether its interfaces are planned. With thousands of hosts that costs the most,
     so it is done only if the script has checks about them."""
 
     def __init__(self, world: World, number: int, name: str, observer: HostObserver, planned: bool) -> None:
         super().__init__(world, number, name)
         self.disk: FailingDisk = FailingDisk(self.identity, self.curve)
-        self.seats: dict[str, DaemonView] = {}
+        self.mesh_views: dict[str, DaemonView] = {}
         """By mesh id."""
         self.devices: set[Counted] = set()
         self.site_and_wireguard: tuple[Site, WireGuard] | None = None
@@ -140,12 +140,12 @@ class Player(Host):
         self._moves = 0
         self._deepest = 0
         """The most messages that waited for one actor of an earlier daemon."""
-        self._dialled: set[Player] = set()
+        self._dialled: set[SimulatedHost] = set()
         """Hosts with which a connection may be made at this moment."""
         if not planned:
             self._device = NoDevice
 
-    def _cast(self, settings: Mapping[str, Any]) -> Cast:
+    def _cast(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         cast = super()._cast(settings)
         cast = replace(cast, ledger=self._ledger, prober=self._prober if self.behind else None)
         cast = replace(cast, rules=self._rules if self.has_rules else None)
@@ -180,7 +180,7 @@ class Player(Host):
 
     def allows_ping(self, source: IPv6Address, target: IPv6Address) -> bool:
         """Whether the rules let a ping reach this host at one of its addresses."""
-        meshes = (mesh for mesh, seat in self.seats.items() if seat.address(self.key) == target)
+        meshes = (mesh for mesh, seat in self.mesh_views.items() if seat.address(self.key) == target)
         tables = (self._tables.get(self._interfaces.get(mesh, "")) for mesh in meshes)
         return all(table is None or table.allows(IPv6Network(source), ICMP) for table in tables)
 
@@ -211,7 +211,7 @@ class Player(Host):
         self._ending = self._again = False
         self._deepest = self.deepest_queue()
         self._runtime.crash()
-        self.seats.clear()
+        self.mesh_views.clear()
         self.devices.clear()
         self.console = None
         self.start(**self.arguments)
@@ -238,9 +238,9 @@ class Player(Host):
         self.crash()
         self._tables.clear()
         self.devices.clear()
-        self.seats.clear()
+        self.mesh_views.clear()
 
-    def become(self, other: Player) -> None:
+    def become(self, other: SimulatedHost) -> None:
         """Become a copy of another host, but keep the address. Raises `LocalError` while the daemon is up."""
         if self.console is not None and not (self._ending and self.ended):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
@@ -257,14 +257,14 @@ class Player(Host):
             site = self.site_and_wireguard[0]
             site.addresses = (self.address, *(one for one in site.addresses if ":" in one))
         self.world.network.move(self.station, *self.addresses)
-        at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, LOOK_SOON)
+        at = self.world.runtime.time + self._runtime.random("moves").uniform(0.0, REFRESH_SOON)
         self.world.runtime.at(at, self._find_address)
 
     def _find_address(self) -> None:
-        for actor in self._actors(Role.GOSSIP):
+        for actor in self._actors(ActorKind.GOSSIP):
             actor.address.tell(Moved(self.addresses))
 
-    def dial(self, other: Player) -> None:
+    def dial(self, other: SimulatedHost) -> None:
         """This host sends something to another, with which it may have no connection yet. If a client gets a new
         connection, it is notified, so that it wakes its tunnels."""
         if not self._is_connected(other) and other not in self._dialled:
@@ -273,18 +273,18 @@ class Player(Host):
 
     def talk(self) -> None:
         """A packet has passed an interface of this host, the first one after a while."""
-        for actor in self._actors(Role.DEVICE):
+        for actor in self._actors(ActorKind.DEVICE):
             actor.address.tell(m.Readable())
 
-    def _is_connected(self, other: Player) -> bool:
+    def _is_connected(self, other: SimulatedHost) -> bool:
         return self.station.heard.get(other.station.curve) == other.station.starts
 
-    def _check_connection(self, other: Player) -> None:
+    def _check_connection(self, other: SimulatedHost) -> None:
         self._dialled.discard(other)
-        for actor in self._actors(Role.DEVICE) if self._is_connected(other) else ():
+        for actor in self._actors(ActorKind.DEVICE) if self._is_connected(other) else ():
             actor.address.tell(m.LinkRestored(actor.mesh, other.key))
 
-    def _actors(self, role: Role) -> list[Addressable]:
+    def _actors(self, role: ActorKind) -> list[Addressable]:
         return [actor for actor in self.runtime.actors if actor.role is role]
 
     def deepest_queue(self) -> int:
@@ -303,14 +303,14 @@ class Player(Host):
 
     def probe(self, reached: bool) -> None:
         self.reaches = reached
-        for actor in self._actors(Role.PROBER):
+        for actor in self._actors(ActorKind.PROBER):
             actor.address.tell(Reaches(reached))
 
     # Messages to the console.
 
     def hear(self, message: Message) -> None:
         if self.site_and_wireguard is not None and not isinstance(message, m.Reply):
-            self.dashboard.hear(message)
+            self.dashboard.update(message)
         match message:
             case m.Reply(ticket) if ticket in self._asked:
                 self._asked.pop(ticket)(message)
@@ -323,7 +323,7 @@ class Player(Host):
             case m.DeviceApplied(mesh):
                 self._observer.device_applied(self, mesh, message.plan)
             case m.MeshStopped(mesh, problem):
-                self.seats.pop(mesh, None)
+                self.mesh_views.pop(mesh, None)
                 if problem is not None:
                     self._observer.noticed(self, problem.code)
             case m.Alarm(_, problem) | m.DeviceFailed(_, problem):
@@ -334,7 +334,7 @@ class Player(Host):
                         self._observer.noticed(self, f"{actor.name.split('@')[0]} {actor.state}")
 
     def _seat(self, mesh: str) -> DaemonView:
-        return self.seats.setdefault(mesh, DaemonView())
+        return self.mesh_views.setdefault(mesh, DaemonView())
 
     def _liveness_changed(self, seat: DaemonView, message: m.LivenessChanged) -> None:
         silent, before = message.silent, seat.silent

@@ -24,7 +24,7 @@ def gossip_endpoints(found: Endpoint | None, published: tuple[Endpoint, ...]) ->
     return tuple(dict.fromkeys((*(Endpoint(found.host, port) for port in ports), *published)))
 
 
-def tunnel_places(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+def tunnel_endpoints(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The same for the member's WireGuard port."""
     if found is None or not published:
         return published

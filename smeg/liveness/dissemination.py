@@ -10,13 +10,13 @@ from collections.abc import Sequence
 
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.liveness.accusers import FalseDeathAlarm
 from smeg.liveness.epochs import Epochs
+from smeg.liveness.false_death_alarm import FalseDeathAlarm
+from smeg.liveness.flap_damping import HOLD_TIME, FlapDamping
 from smeg.liveness.member_states import MAX_INCARNATION, MemberState, MemberStates, StateUpdate, read_update
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import KEPT_EPOCHS, Refresh
-from smeg.liveness.suspicion import HOLD_TIME, FlapDamping
 from smeg.schedule import Schedule
 from smeg.wire import Word, chunks
 
@@ -186,5 +186,5 @@ class Dissemination:
         return [*self._send([to], list(self._states.deaths.values())), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
-        payloads = chunks(Word.CLAIMS, (update.raw for update in updates))
+        payloads = chunks(Word.STATE_UPDATES, (update.raw for update in updates))
         return [message for payload in payloads for message in self._recipients.send_all(to, payload)]

@@ -11,7 +11,7 @@ from actors.descriptors import Watch
 from smeg.device.path_probes import MAGIC, PathProbes
 from smeg.device.relaying import COOKIE, DATA, RESPONSE, Flow, RelayTable
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import Handshake
+from smeg.model.device import PeerStats
 
 READ_AGAIN, READ_SOON = 1.0, 0.05
 """Seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
@@ -57,7 +57,7 @@ class SharedPort:
         own: bytes,
         probes: PathProbes,
         watch: Watch,
-        tunnels: Callable[[], Mapping[bytes, Handshake] | None],
+        tunnels: Callable[[], Mapping[bytes, PeerStats] | None],
         clock: Callable[[], float],
     ) -> None:
         """`own`: the public key of the interface. `tunnels` reads the state of all its peers. `clock`: monotonic

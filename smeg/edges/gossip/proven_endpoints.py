@@ -16,14 +16,14 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.links import Links, read_links
+from smeg.edges.system.links import LocalNetworks, read_links
 from smeg.edges.system.underlay import leads_into_mesh, reachable
 from smeg.public_addresses import is_public
 
 
 @dataclass(frozen=True, slots=True)
 class LocalNetwork:
-    links: Links
+    links: LocalNetworks
     is_routed: Callable[[Endpoint], bool]
     """Whether the kernel has a route to an endpoint."""
     in_mesh: Callable[[str], bool]

@@ -17,7 +17,7 @@ CHECK_AFTER = 1.0, 5.0
 """seconds after which a node checks who else has its new name: when it knows some members, and when it knows all."""
 
 
-def first_named(members: Mapping[NodeKey, Member], same: Collection[NodeKey]) -> list[NodeKey]:
+def name_keepers(members: Mapping[NodeKey, Member], same: Collection[NodeKey]) -> list[NodeKey]:
     """The members that had a name before the others. `same` are all members with this name.
 
     There are several if they took the name at the same moment, or if they run a release that does not say who had it
@@ -25,7 +25,7 @@ def first_named(members: Mapping[NodeKey, Member], same: Collection[NodeKey]) ->
     """
     if len(same) < 2:
         return list(same)
-    earlier = {key: members[key].record.namesakes for key in same}
+    earlier = {key: members[key].record.earlier_holders for key in same}
     first = [
         key
         for key, before in earlier.items()
@@ -54,9 +54,11 @@ class NameConflictCheck:
             return None
         del self._check_times[0]
         same = [key for key, member in members.table.items() if member.record.name == name and self._is_earlier(member)]
-        return tuple(sorted(first_named(members, same))[:MAX_NAMESAKES])
+        return tuple(sorted(name_keepers(members, same))[:MAX_NAMESAKES])
 
     def _is_earlier(self, member: Member) -> bool:
         """A member took the name later if it lists this node, or if this node had admitted it."""
-        lists_this_node = self._own in member.record.namesakes
-        return not lists_this_node and all(standing.node != self._own for standing in member.standing.with_ancestors())
+        lists_this_node = self._own in member.record.earlier_holders
+        return not lists_this_node and all(
+            certified.node != self._own for certified in member.certified.with_ancestors()
+        )

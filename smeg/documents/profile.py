@@ -66,7 +66,7 @@ class Service:
                 raise ValueError(f"text {text[:40]!r} of {self.name} is not {words}")
 
     @property
-    def place(self) -> tuple[str, str]:
+    def name_and_protocol(self) -> tuple[str, str]:
         """The name and protocol. A node has at most one service for each pair."""
         return self.name, self.protocol
 
@@ -76,14 +76,14 @@ class Service:
 
 
 @dataclass(frozen=True, slots=True)
-class Card:
+class NodeProfile:
     """Raises `ValueError` if a value is out of bounds."""
 
     alias: str = ""
     """A DNS label."""
     description: str = ""
     services: tuple[Service, ...] = ()
-    """Sorted by `place`, with at most one service for each."""
+    """Sorted by `name_and_protocol`, with at most one service for each."""
 
     def __post_init__(self) -> None:
         if self.alias and not LABEL.fullmatch(self.alias):
@@ -93,7 +93,7 @@ class Card:
             raise ValueError(f"the description has {size} bytes; the limit is {MAX_DESCRIPTION}")
         if not shows(self.description):
             raise ValueError(f"the description {odd(legible(self.description))}")
-        keys = [service.place for service in self.services]
+        keys = [service.name_and_protocol for service in self.services]
         if len(keys) > MAX_SERVICES:
             raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
         if keys != sorted(set(keys)):
@@ -101,10 +101,10 @@ class Card:
         if len(orjson.dumps(self.fields())) > MAX_CARD:
             raise ValueError(f"alias, description and services have more than {MAX_CARD} bytes in all")
 
-    def with_service(self, service: Service) -> Card:
+    def with_service(self, service: Service) -> NodeProfile:
         """Add a service. It replaces the one with the same name and protocol."""
-        others = (other for other in self.services if other.place != service.place)
-        return replace(self, services=tuple(sorted((*others, service), key=lambda each: each.place)))
+        others = (other for other in self.services if other.name_and_protocol != service.name_and_protocol)
+        return replace(self, services=tuple(sorted((*others, service), key=lambda each: each.name_and_protocol)))
 
     def fields(self) -> dict[str, Any]:
         """The fields for a record. Empty fields are left out, and so are the defaults of services."""
@@ -145,11 +145,11 @@ def _plain(description: str) -> str:
     )
 
 
-BLANK = Card()
+BLANK = NodeProfile()
 """The empty card. Thousands of records share it."""
 
 
-def read_card(fields: Mapping[str, object]) -> Card:
+def read_card(fields: Mapping[str, object]) -> NodeProfile:
     """Read the card in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return BLANK
@@ -166,7 +166,7 @@ def read_card(fields: Mapping[str, object]) -> Card:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
     if isinstance(whole, str) and _plain(whole) == description:
         description = whole
-    return Card(alias, description, tuple(read_service(service) for service in services))
+    return NodeProfile(alias, description, tuple(read_service(service) for service in services))
 
 
 def read_service(value: object) -> Service:

@@ -15,7 +15,7 @@ MIN_DURATION = 1.0
 """seconds for which pongs have to arrive. The missed member is pinged three times meanwhile."""
 
 
-class OwnLine:
+class LocalHealth:
     __slots__ = ("_first_pong_at", "_last_pong_at")
 
     def __init__(self) -> None:

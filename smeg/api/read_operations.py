@@ -9,14 +9,14 @@ from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
 from smeg.api import models as m
-from smeg.api.answers import json
-from smeg.api.daemon import Asked
+from smeg.api.daemon import DaemonParam
 from smeg.api.notations import SECONDS, Name
 from smeg.api.query import evaluate
+from smeg.api.responses import json
+from smeg.cli.connectivity import CONVERGE_INTERVAL, ConvergenceCheck
 from smeg.cli.doctor import checkup
-from smeg.cli.parting import losses_of
+from smeg.cli.losses import losses_of
 from smeg.cli.queries import MAX_EXPRESSION
-from smeg.cli.reaching import CONVERGE_INTERVAL, ConvergenceCheck
 from smeg.device.wg_quick import wg_quick
 
 router = APIRouter()
@@ -37,26 +37,26 @@ class Applied(BaseModel):
 
 
 @router.get("/status", response_model=m.Status)
-def status(daemon: Asked, mesh: OneMesh = None) -> Response:
+def status(daemon: DaemonParam, mesh: OneMesh = None) -> Response:
     """The state of the daemon. It is healthy if there are no problems."""
     return json(daemon.ask("status", {"mesh": mesh}))
 
 
 @router.get("/meshes", response_model=m.Meshes)
-def list_meshes(daemon: Asked) -> Response:
+def list_meshes(daemon: DaemonParam) -> Response:
     """The meshes of this node."""
     return json(daemon.ask("list-meshes"))
 
 
 @router.get("/metrics", responses={200: {"content": {"text/plain": {"schema": {"type": "string"}}}}})
-def metrics(daemon: Asked) -> Response:
+def metrics(daemon: DaemonParam) -> Response:
     """The metrics of the daemon, in the text format of Prometheus."""
     return Response(str(daemon.ask("metrics").get("text", "")), media_type="text/plain")
 
 
 @router.get("/meshes/{mesh}/members", response_model=m.Members)
 def members(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     state: Annotated[
         list[m.State], Query(default_factory=list, max_length=4, description="Only members in these states.")
@@ -68,7 +68,7 @@ def members(
 
 @router.get("/meshes/{mesh}/query", response_model=m.Found)
 def query(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     expression: Annotated[
         str, Query(min_length=1, max_length=MAX_EXPRESSION, description="JMESPath.", examples=["[?leader].name"])
@@ -80,7 +80,7 @@ def query(
 
 @router.get("/meshes/{mesh}/plan", response_model=m.Plan)
 def plan(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     without: Annotated[
         list[Name],
@@ -93,7 +93,7 @@ def plan(
 
 @router.get("/meshes/{mesh}/evictions", response_model=Applied)
 def evicted(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     wireguard: Annotated[str, Query(max_length=64, description="One of the `tunnels` in the answer to an eviction.")],
 ) -> Response:
@@ -103,7 +103,7 @@ def evicted(
 
 @router.get("/meshes/{mesh}/losses", response_model=m.Losses)
 def losses(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     node: Annotated[Name | None, Query(description="The member to evict. Default: this node, if it leaves.")] = None,
 ) -> Response:
@@ -113,7 +113,7 @@ def losses(
 
 @router.get("/meshes/{mesh}/convergence", response_model=m.Convergence)
 async def convergence(
-    daemon: Asked,
+    daemon: DaemonParam,
     mesh: Mesh,
     wait: Annotated[
         float, Field(ge=0, le=MAX_WAIT), SECONDS, Query(description="How long to wait until all agree: 5 or 5s.")
@@ -129,26 +129,26 @@ async def convergence(
 
 
 @router.get("/meshes/{mesh}/wg-quick", response_model=m.Configuration)
-def export(daemon: Asked, mesh: Mesh) -> Response:
+def export(daemon: DaemonParam, mesh: Mesh) -> Response:
     """The present configuration of the interface as a file for wg-quick, without the private key."""
     return json({"configuration": wg_quick(daemon.ask("plan", {"mesh": mesh}), None)})
 
 
 @router.get("/routes", response_model=m.Routes)
-def routes(daemon: Asked, mesh: OneMesh = None) -> Response:
+def routes(daemon: DaemonParam, mesh: OneMesh = None) -> Response:
     """The routes that members advertise, which of them are used and why; and what this node advertises."""
     return json(daemon.ask("routes", {"mesh": mesh}))
 
 
 @router.get("/why", response_model=m.Why)
 def why(
-    daemon: Asked, destination: Annotated[Name, Query(description="A member or an address.", examples=["tokyo"])]
+    daemon: DaemonParam, destination: Annotated[Name, Query(description="A member or an address.", examples=["tokyo"])]
 ) -> Response:
     """The hops of a packet to a destination, and the rule that chose each."""
     return json(daemon.ask("why", {"destination": destination}))
 
 
 @router.get("/doctor", response_model=m.Checkup)
-def doctor(daemon: Asked) -> Response:
+def doctor(daemon: DaemonParam) -> Response:
     """Check this host for problems that affect meshes, as far as the user of this service can."""
     return json(checkup(daemon.ask, None))
