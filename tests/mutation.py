@@ -32,6 +32,7 @@ FOLDER = "smeg.membership."
 TESTS = {
     "admission": ("membership/admission",),
     "roster": ("membership/roster", "membership/quarantine"),
+    "removals": ("membership/roster", "membership/quarantine"),
     "chain": ("documents/certificates", "documents/documents", "membership/admission"),
     "replica": ("membership/replica", "membership/annexes"),
 }
