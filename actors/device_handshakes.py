@@ -34,10 +34,10 @@ class HandshakeStarter:
     """Peers are named by their WireGuard keys."""
 
     def __init__(
-        self, interface: Interface, target: InterfacePlanner, trials: EndpointTrials, slack: Slack[bytes]
+        self, interface: Interface, planner: InterfacePlanner, trials: EndpointTrials, slack: Slack[bytes]
     ) -> None:
         self._interface = interface
-        self._planner = target
+        self._planner = planner
         self._trials = trials
         self._slack = slack
         self._keepalives: dict[bytes, float] = {}
@@ -60,17 +60,17 @@ class HandshakeStarter:
     def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
         """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
         relay does not know their sessions. `before`: member → its relay until now."""
-        target = self._planner
-        if before == target.relayed:
+        planner = self._planner
+        if before == planner.relayed:
             return
         stats = self._interface.handshakes() or {}
-        rerouted = unknown_to_relays(target.view.members, before, target.relayed, stats)
-        direct = target.wireguard_keys(before.keys() - target.relayed.keys())
+        rerouted = unknown_to_relays(planner.view.members, before, planner.relayed, stats)
+        direct = planner.wireguard_keys(before.keys() - planner.relayed.keys())
         self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.open}
         for member, key in direct.items():
             # If the relay has died, the other end may have given up the session. If there is none, a handshake through
             # the relay was lost, and WireGuard would wait before the next one.
-            relay_died = target.is_client() and before[member] in target.view.pruned
+            relay_died = planner.is_client() and before[member] in planner.view.pruned
             if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
                 self._moved.add(key)
         self._interface.drop((*rerouted, *self._moved))

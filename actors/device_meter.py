@@ -25,15 +25,15 @@ HOST_PING_WAIT = 0.2
 
 
 class PathMeter:
-    def __init__(self, interface: Interface, target: InterfacePlanner, underlay: Underlay) -> None:
+    def __init__(self, interface: Interface, planner: InterfacePlanner, underlay: Underlay) -> None:
         self._name = interface.name
         self._interface = interface
-        self._planner = target
+        self._planner = planner
         self._underlay = underlay
         self._paths = MeasuredPaths()
         self._sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The packet sizes that the interface was given last. None if it may still have those of an earlier daemon."""
-        self._reported = m.PathsMeasured(target.view.mesh, 0, {})
+        self._reported = m.PathsMeasured(planner.view.mesh, 0, {})
         self._answers_at = inf
         """When to read the reply to a ping of a host."""
 

@@ -44,14 +44,14 @@ class TunnelMonitor:
         runtime: Runtime,
         interval: float,
         interface: Interface,
-        target: InterfacePlanner,
+        planner: InterfacePlanner,
         underlay: Underlay,
         descriptors: Descriptors,
     ) -> None:
-        self._mesh = target.view.mesh
+        self._mesh = planner.view.mesh
         self._interval = interval
         self._interface = interface
-        self._planner = target
+        self._planner = planner
         self._underlay = underlay
         self._slack = Slack[bytes]()
         self._trials = EndpointTrials(interface.public_key, self._slack)
@@ -60,8 +60,8 @@ class TunnelMonitor:
         self.port = SharedPort(
             interface.public_key, self._probes, descriptors.part(), interface.handshakes, runtime.now
         )
-        self.handshakes = HandshakeStarter(interface, target, self._trials, self._slack)
-        self._meter = PathMeter(interface, target, underlay)
+        self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
+        self._meter = PathMeter(interface, planner, underlay)
         self._wake_on = descriptors.part()
         self._is_idle = False
         self._poll_at: float | None = None
@@ -118,32 +118,32 @@ class TunnelMonitor:
         return [key for key in self._interface.planned if key not in relayed or has_session(stats.get(key))]
 
     def _paths_changed(self, now: float) -> None:
-        target, by_tcp = self._planner, self._planner.by_tcp
+        planner, by_tcp = self._planner, self._planner.by_tcp
         self._meter.moved()
         self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
-        before, self._detoured = self._detoured, {key for key, hop in target.view.detours.items() if key != hop}
-        untested = (self._detoured & target.decrypted_members) - before - by_tcp.keys()
-        self._trials.suspect(self._interface.peers.keys() & target.wireguard_keys(untested).values(), now)
-        new_by_tcp = target.wireguard_keys(by_tcp.keys() - self._by_tcp.keys())
+        before, self._detoured = self._detoured, {key for key, hop in planner.view.detours.items() if key != hop}
+        untested = (self._detoured & planner.decrypted_members) - before - by_tcp.keys()
+        self._trials.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
+        new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._by_tcp.keys())
         self._interface.drop(new_by_tcp.values())
         self._trials.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
 
     def changed(self, added: list[bytes], now: float) -> None:
         """A plan was applied, and has added these peers."""
-        target, relayed, is_new = self._planner, self._planner.relayed_keys(), self._udp.is_new(now)
+        planner, relayed, is_new = self._planner, self._planner.relayed_keys(), self._udp.is_new(now)
         self._trials.keep(self._interface.planned, relayed)
         self.port.planned(relayed)
-        self._probes.set_members(target.probe_targets(self._udp.answering_by_udp, now), now)
-        if is_new or (not self._traffic_version and target.is_client()):
+        self._probes.set_members(planner.probe_targets(self._udp.answering_by_udp, now), now)
+        if is_new or (not self._traffic_version and planner.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
-        before, self._by_tcp = self._by_tcp, target.by_tcp
+        before, self._by_tcp = self._by_tcp, planner.by_tcp
         moved = [key for key in {**before, **self._by_tcp} if before.get(key) != self._by_tcp.get(key)]
-        self.handshakes.send_keepalives(target.wireguard_keys(moved).values(), now)
+        self.handshakes.send_keepalives(planner.wireguard_keys(moved).values(), now)
         wait = WAIT_AFTER_START if is_new else HIGHER_KEY_WAIT
         self._expect_handshakes(self.handshakes.added(added if self._interval else (), wait, now), now)
 
@@ -193,7 +193,7 @@ class TunnelMonitor:
 
     def _poll(self, now: float) -> list[Message]:
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
-        target, view, stats = self._planner, self._planner.view, self._interface.handshakes()
+        planner, view, stats = self._planner, self._planner.view, self._interface.handshakes()
         if stats is None:
             self._unreadable_until = now + FAST_POLL
             return []
@@ -201,23 +201,23 @@ class TunnelMonitor:
         for packet, endpoint in self._probes.due(now):
             self.port.send(packet, endpoint)
         addresses = self._underlay.recent_addresses(self._interface.name)
-        active = target.members_at(addresses)
-        self._meter.used(active | target.leading_to(addresses), now)
-        answered = self._trials.update(stats, now, target.tunnels_to(active), self._interface.take_keepalive_counts())
+        active = planner.members_at(addresses)
+        self._meter.used(active | planner.leading_to(addresses), now)
+        answered = self._trials.update(stats, now, planner.tunnels_to(active), self._interface.take_keepalive_counts())
         if answered and self._trials.open:
             # A relay passes on nothing before its own tunnel works.
-            self._trials.hurry(target.relayed_by(answered), now)
+            self._trials.hurry(planner.relayed_by(answered), now)
         self._read_udp_answers(stats, now)
         due = {key: self._trials.open[key] for key in self._trials.due(now)}
-        self.handshakes.restart(target.try_next(due, now) if due else [])
+        self.handshakes.restart(planner.try_next(due, now) if due else [])
         for key, packet in self._udp.ask(view, self._trials.silent.keys(), stats, now).items():
             self._test_udp(key, packet, now)
         planned = self._interface.planned
         self._interface.send_keepalives(self._udp.reminders(view, planned, stats, now))
-        self._interface.send_keepalives(answered_through_relay(view, target.relayed, stats, planned))
+        self._interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, planned))
         self._poll_fast_while_connecting(now)
         out = [m.HandshakesSeen(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
-        worked = target.endpoints.newly_worked(answered, stats, view, now)
+        worked = planner.endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 
     # Tests of UDP.
@@ -235,7 +235,7 @@ class TunnelMonitor:
 
     def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
         """Find out which members answer by UDP."""
-        target, was_alone = self._planner, self._udp.udp_blocked
+        planner, was_blocked = self._planner, self._udp.udp_blocked
         ages = [each.age for each in stats.values() if each.age is not None and not _is_by_tcp(each.endpoint)]
         if ages:
             self._udp.handshake_completed(now - min(ages))
@@ -243,22 +243,22 @@ class TunnelMonitor:
             key = self._udp.receive(packet, now)
             if key is None:
                 continue
-            target.found(key, endpoint)
-            if key in target.by_tcp:
-                self._probes.set_members(target.probe_targets(self._udp.answering_by_udp, now), now)
+            planner.found(key, endpoint)
+            if key in planner.by_tcp:
+                self._probes.set_members(planner.probe_targets(self._udp.answering_by_udp, now), now)
             else:
-                for wireguard in target.wireguard_keys([key]).values():
+                for wireguard in planner.wireguard_keys([key]).values():
                     self._trials.found(wireguard, endpoint, now)
         self._udp.update(now)
         if self._udp.udp_blocked:
-            if not was_alone and target.is_client():
+            if not was_blocked and planner.is_client():
                 # The tunnels with its relays are idle, so nothing else shows that they are broken, too.
                 self._trials.suspect((key for key, peer in self._interface.planned.items() if peer.keepalive), now)
             self._trials.mark_all_silent()
-        restored = target.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
+        restored = planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
         if restored and self.port.can_pass_on:
             # Large packets have to get through, too. Members of an older version do not answer probes.
-            older = target.decrypted_members
+            older = planner.decrypted_members
             restored = {key: wg for key, wg in restored.items() if wg in self._probes.answered or key in older}
         if restored:
             self._udp_restored |= restored.keys()
@@ -267,19 +267,19 @@ class TunnelMonitor:
     # Reports to other actors.
 
     def _report_tunnels(self, stats: Mapping[bytes, PeerStats], now: float) -> list[Message]:
-        target, view, last = self._planner, self._planner.view, self._report
-        silent = target.silent(self._trials.silent)
-        proven = target.proven(self._probes.answered)
-        direct = target.direct_handshakes(stats) | proven & view.dialled.keys()
+        planner, view, last = self._planner, self._planner.view, self._report
+        silent = planner.silent(self._trials.silent)
+        proven = planner.proven(self._probes.answered)
+        direct = planner.direct_handshakes(stats) | proven & view.dialled.keys()
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
-        for key in {*view.detours, *view.silent} & target.relayed.keys() - proven:
+        for key in {*view.detours, *view.silent} & planner.relayed.keys() - proven:
             tunnel = stats.get(view.members[key].certified.wireguard)
-            if tunnel is not None and tunnel.endpoint is not None and target.is_served_by_tcp(key, tunnel.endpoint):
-                target.found(key, tunnel.endpoint)
+            if tunnel is not None and tunnel.endpoint is not None and planner.is_served_by_tcp(key, tunnel.endpoint):
+                planner.found(key, tunnel.endpoint)
             else:
                 silent.setdefault(key, last.silent.get(key) or m.Silence(now, ()))
-        restored, alone = self._udp_restored, self._udp.udp_blocked
-        same = (silent.keys(), direct, restored, alone) == (
+        restored, udp_blocked = self._udp_restored, self._udp.udp_blocked
+        same = (silent.keys(), direct, restored, udp_blocked) == (
             last.silent.keys(),
             last.direct_works,
             last.udp_restored,
@@ -288,7 +288,7 @@ class TunnelMonitor:
         if same and (len(silent) > MOST_DETAILED or all(silent[key].tried == last.silent[key].tried for key in silent)):
             return []
         endpoints = self._underlay.own_endpoints(view.listen_port) if silent else ()
-        self._report = m.TunnelsSeen(self._mesh, last.version + 1, silent, direct, endpoints, restored, alone)
+        self._report = m.TunnelsSeen(self._mesh, last.version + 1, silent, direct, endpoints, restored, udp_blocked)
         return [self._report]
 
     def _report_traffic(self, active: frozenset[NodeKey]) -> list[Message]:

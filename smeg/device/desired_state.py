@@ -62,7 +62,7 @@ class View:
     """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 prefixes that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
-    `exit_ipv4` makes the routes."""
+    the Exit actor makes the routes."""
     detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
     """Member → the neighbour that gets its packets, where that was agreed on and differs from what every node
     derives."""

@@ -33,8 +33,8 @@ def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     # A client's record names peers with which it has agreed on a tunnel. Such tunnels are reported, too, although the
     # record alone would lead to the same path: the next record names them only if the agreement is known.
     named = own.record.via[1:]
-    alone = replace(own, record=replace(own.record, via=own.record.via[:1]))
-    derived = paths(alone, view.members, view.pruned, {}, ())
+    udp_blocked = replace(own, record=replace(own.record, via=own.record.via[:1]))
+    derived = paths(udp_blocked, view.members, view.pruned, {}, ())
     found = {}
     for key, member in view.members.table.items():
         hop = holders.get(takers.get(host_prefix(member.address), b""))

@@ -39,7 +39,7 @@ def difference(now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, En
 
 
 def plan(now: Simulated, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
-    """The operations that turn `now` into `wanted`, in the order to apply them. None if the two are equal.
+    """The operations that turn `now` into `wanted`, in the order to apply them. Empty if the two are equal.
 
     `learned` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
     one but the interface has another, WireGuard learned the other by roaming, and it stays. After applying the

@@ -164,7 +164,7 @@ class EndpointTrials:
             self._unanswered.pop(key, None)
 
     def suspect(self, keys: Iterable[bytes], now: float) -> None:
-        """Other members say that these tunnels do not answer: try them."""
+        """There is other evidence that these tunnels are broken. Test them at once."""
         for key in keys:
             self.open.setdefault(key, Trial(now, now, counts_from=now))
 
@@ -198,18 +198,12 @@ class EndpointTrials:
                 self._unanswered.setdefault(key, now)
             if key in talked and key in self._relayed and key not in self.open and not has_session(tunnel):
                 # A packet has started a handshake. If the other end has started one too, both fail.
-                self.open[key] = Trial(
-                    now,
-                    now + ATTEMPT_TIMEOUT - WAKE_DELAY + STAGGER * (self._own > key),
-                    now,
-                    has_higher_key=self._own > key,
-                )
+                higher = self._own > key
+                retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + STAGGER * higher
+                self.open[key] = Trial(now, retry_at, counts_from=now, has_higher_key=higher)
         for key, since in self._unanswered.items():
-            due = (
-                since
-                + (SUSPECT_TRUSTED_AFTER if now < self._trusted.get(key, -inf) else SUSPECT_AFTER)
-                + self._slack.of(key)
-            )
+            timeout = SUSPECT_TRUSTED_AFTER if now < self._trusted.get(key, -inf) else SUSPECT_AFTER
+            due = since + timeout + self._slack.of(key)
             if key not in self.open and now >= due:
                 self.open[key] = Trial(since, now, counts_from=now, has_higher_key=self._own > key, unconfirmed=True)
             elif key not in self.open:

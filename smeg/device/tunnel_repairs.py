@@ -1,7 +1,7 @@
 """Finds tunnels in which WireGuard would not find the planned path by itself. They need a packet to the right endpoint,
 or a new handshake.
 
-In all functions, `seen` is what WireGuard reports of all peers, and tunnels are named by the WireGuard keys of their
+In all functions, `stats` is what WireGuard reports of all peers, and tunnels are named by the WireGuard keys of their
 other ends.
 """
 

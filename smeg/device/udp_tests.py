@@ -218,8 +218,8 @@ class UdpTests:
         return min(self._ask_at_all_at, inf if self.udp_blocked else self._blocked_at(), *returns, *reminders)
 
 
-def _listens_at(planned: Endpoint | None, stats: Endpoint | None, by_tcp: bool) -> Endpoint | None:
-    """The endpoint of a member's WireGuard. The other end may have asked at the same time. Then WireGuard here has
-    `stats` it at a port where no WireGuard listens, and `planned` has the right port. `set_tcp_members`: `planned`
-    stands for the gossip connection."""
-    return planned if by_tcp or (planned and stats and planned.host == stats.host) else stats
+def _listens_at(planned: Endpoint | None, used: Endpoint | None, by_tcp: bool) -> Endpoint | None:
+    """The endpoint of a member's WireGuard. The other end may have sent a test packet at the same time. Then `used` has
+    a port where no WireGuard listens, and `planned` has the right one. `by_tcp`: `planned` stands for the gossip
+    connection."""
+    return planned if by_tcp or (planned and used and planned.host == used.host) else used

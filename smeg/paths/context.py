@@ -8,8 +8,7 @@ from collections.abc import Set as AbstractSet
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.path_size import MIN_MTU
-from smeg.device.relays import ClientRelays as ClientTunnels
-from smeg.device.relays import Relays
+from smeg.device.relays import ClientRelays, Relays
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
@@ -105,8 +104,8 @@ class PathContext:
             else self.silent.keys()
         )
 
-    def client_relays(self, key: NodeKey) -> ClientTunnels | None:
-        """The tunnels that every node derives for a client. None for a peer, and while no peer is alive."""
+    def client_relays(self, key: NodeKey) -> ClientRelays | None:
+        """The relays that every node derives for a client. None for a peer, and while no peer is alive."""
         member = self.members.get(key)
         return self.relays.of(member) if member is not None and member.role is Role.CLIENT else None
 

@@ -80,15 +80,15 @@ class TcpFallback:
             elif schedule.is_due(fails_at):
                 del self._begun[key]
                 self._pauses.failed(key, now)
-        lacking = self._candidates() if len(self._begun) < MAX_TCP_TUNNELS else []
+        candidates = self._candidates() if len(self._begun) < MAX_TCP_TUNNELS else []
         if now < self._next_at:
-            if lacking:
+            if candidates:
                 schedule.wake_at(self._next_at)
             return []
         for key in self._requests:
             self._pauses.failed(key, now)
         self._requests.clear()
-        due = [key for key in lacking if schedule.is_due(self._asks_at(key))]
+        due = [key for key in candidates if schedule.is_due(self._asks_at(key))]
         if not due:
             return []
         self._next_at = now + REQUEST_TIMEOUT + context.slack.least
@@ -114,10 +114,10 @@ class TcpFallback:
         self._set_reason(key, message.body == SMALL)
         return [self._context.send(key, self._context.agreement(message))]
 
-    def _set_reason(self, key: NodeKey, narrow: bool) -> None:
+    def _set_reason(self, key: NodeKey, small_packets_only: bool) -> None:
         """Remember why the tunnel with this member takes the gossip connection."""
         self._small_packets_only -= {key}
-        self._small_packets_only |= {key} if narrow else set()
+        self._small_packets_only |= {key} if small_packets_only else set()
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
@@ -172,9 +172,9 @@ class TcpFallback:
 
     def _asks_at(self, key: NodeKey) -> float:
         """The time from which a tunnel over TCP may be asked for."""
-        rests_until = self._pauses.until(key)
+        paused_until = self._pauses.until(key)
         if self._context.udp_blocked or key not in self._context.silent:
-            return rests_until
+            return paused_until
         most = min(PATIENCE + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_PATIENCE)
         patience = self._patience.setdefault(key, self._random.uniform(PATIENCE, most))
-        return max(rests_until, self._context.silent[key].since + patience)
+        return max(paused_until, self._context.silent[key].since + patience)
