@@ -6,9 +6,9 @@ never calls another actor and never waits for one.
     base.py                  what all actors share
     wiring.py                which actors listen to which message
     address.py, runtime.py   what an actor sees of the others, and of its runtime
-    threads.py, poller.py   the runtime of the daemon: a thread for each actor, and one for all sockets and timers
+    threads.py, poller.py    the runtime of the daemon: a thread for each actor, and one for all sockets and timers
     virtual.py               the runtime of the simulator: one thread, and virtual time
-    environment.py                  what differs between the daemon and the simulator
+    environment.py           what differs between the daemon and the simulator
     node.py                  the root actor: starts, supervises and stops the others
     factory.py, supervision.py, mesh_supervision.py, meshes.py, reloading.py
                              the parts of the root actor

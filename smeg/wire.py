@@ -83,7 +83,7 @@ class Word(bytes, Enum):
     STATE_UPDATES = b"V"
     """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
     LETTER = b"T"
-    """An agreement about the path between two members: see `paths.letters`."""
+    """An agreement about the path between two members: see `paths.path_messages`."""
     TRY = b"O"
     """To a peer: a request to dial the sender. It has a number, and a secret key with which the sender's WireGuard
     expects a handshake."""

@@ -205,7 +205,7 @@ class NoPort:
 
 class LiteralUnderlay:
     """An underlay in which all endpoints have literal addresses, so that nothing is resolved. See
-    `actors.device.Underlay`."""
+    `actors.device_planner.Underlay`."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints

@@ -70,7 +70,7 @@ def _store_option(context: click.Context, parameter: click.Parameter, value: obj
 
 def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
     """Gives a command the options --socket, --json, --format and --timeout. Their values are in the context's
-    `Settings`."""
+    `CliSettings`."""
     for option in (
         click.option("--timeout", type=seconds, metavar="TIME", expose_value=False,
                      callback=_store_option, help="How long to wait for an answer from smeg-node, such as 30s."),

@@ -2,8 +2,8 @@
 
 The *add set* maps each node to its newest record. The *remove set* maps it to its newest evict and its newest leave.
 These two are kept apart, so that nothing that an evicted node signs replaces the evict. An evict is also kept under a
-key of its own (`rulings.seal_lasting`), so that earlier evicts of the same node count, too. The *vector clock* maps
-each node to the counter of its record.
+key of its own (`admin_documents.seal_lasting`), so that earlier evicts of the same node count, too. The *vector clock*
+maps each node to the counter of its record.
 
 Merging takes the newest statement for each key, by total orders (`Record.order`, `Remove.order`). So it is commutative,
 associative and idempotent. Replicas that have seen the same statements are equal, in whatever order they saw them.
