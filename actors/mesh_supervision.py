@@ -83,8 +83,8 @@ class MeshSupervision:
             return [self._supervisor.report()]
         if not entry.started and entry.origin is not Origin.RESUMED:
             return self.stop(mesh, problem, now)
-        rest = [other for other in self._slots(mesh) if other != slot]
-        return self._replace(entry, rest, wait, now)
+        others = [other for other in self._slots(mesh) if other != slot]
+        return self._replace(entry, others, wait, now)
 
     def restart(self, mesh: str, now: float) -> Iterable[Message]:
         """Start all actors of the mesh again, with what is on disk now."""

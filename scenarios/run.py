@@ -189,8 +189,8 @@ def _play(run: Run, quiet: bool) -> tuple[Play | None, int]:
     if run.record is not None:
         try:
             another = run_record.write(run.record, run, limits, done)
-            place = " (it replaces that of another run)" if another else ""
-            say(f"recorded in {run.record}{place}, to look at in {report_page.write(run.record)}")
+            note = " (it replaces that of another run)" if another else ""
+            say(f"recorded in {run.record}{note}, to look at in {report_page.write(run.record)}")
         except LocalError as error:
             status = worst([status, refuse(error)])
     return done, status
@@ -213,8 +213,8 @@ def check_command(files: Sequence[str]) -> None:
         try:
             script, _ = read(find(file))
             check_hosts(script, script.nodes)
-            said = f"events: {len(script.timeline)}, expectations: {len(script.expect)}"
-            click.echo(f"{legible(file)} is right ({said})")
+            counts = f"events: {len(script.timeline)}, expectations: {len(script.expect)}"
+            click.echo(f"{legible(file)} is right ({counts})")
         except LocalError as error:
             status = refuse(error)
     sys.exit(status)

@@ -40,15 +40,15 @@ def odd(text: str) -> str:
     """The problem with a text that should be one printable line, and what to do; empty if there is none."""
     if words := undecoded(text):
         return words
-    letter = next((letter for letter in text if not letter.isprintable()), "")
-    return f"holds {named(letter)}, which is invisible (type the text again)" if letter else ""
+    character = next((character for character in text if not character.isprintable()), "")
+    return f"holds {named(character)}, which is invisible (type the text again)" if character else ""
 
 
-def named(letter: str) -> str:
+def named(character: str) -> str:
     """The name and the number of a character."""
     usual = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
-    words = usual.get(letter) or f"the character {name(letter, 'without a name').lower()}"
-    return f"{words} (U+{ord(letter):04X})"
+    words = usual.get(character) or f"the character {name(character, 'without a name').lower()}"
+    return f"{words} (U+{ord(character):04X})"
 
 
 def straight(text: str) -> str:
@@ -64,7 +64,7 @@ def legible(text: str) -> str:
 def shows(text: str) -> bool:
     """Whether every character of a text can be seen, or shapes one that can. A character that is newer than this
     Python's Unicode counts as visible."""
-    rest = legible(text)
-    if rest.isprintable():
+    legible_text = legible(text)
+    if legible_text.isprintable():
         return True
-    return all(letter.isprintable() or category(letter) == "Cn" for letter in rest)
+    return all(character.isprintable() or category(character) == "Cn" for character in legible_text)

@@ -23,10 +23,10 @@ _ALIKE = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HAN
 
 def label(text: str) -> str:
     """The DNS label for a name. Upper and lower case mean the same. Raises `ValueError`, which says what is wrong."""
-    said = ordinary(text).lower()
-    found = said if said.isascii() else _encoded(said)
+    lowered = ordinary(text).lower()
+    found = lowered if lowered.isascii() else _encoded(lowered)
     if not _LABEL.fullmatch(found):
-        raise ValueError(f"is {shown(text)}{meant(said)}")
+        raise ValueError(f"is {shown(text)}{meant(lowered)}")
     return found
 
 
@@ -57,7 +57,9 @@ def readable(text: str) -> str:
 def _encoded(text: str) -> str:
     """Empty if IDNA does not allow the label. It only allows letters, marks, digits and hyphens."""
     usual = normalize("NFKC", text).lower()
-    if not all(letter == "-" or category(letter)[0] in "LM" or category(letter) == "Nd" for letter in usual):
+    if not all(
+        character == "-" or category(character)[0] in "LM" or category(character) == "Nd" for character in usual
+    ):
         return ""
     if usual.isascii():
         return usual
@@ -72,6 +74,6 @@ def _decoded(encoded: str) -> str:
         text = _PUNYCODE.decode(encoded.removeprefix("xn--").encode("ascii"))[0]
     except UnicodeError:
         return encoded
-    letters = {name(letter, "?").split()[0] for letter in text if letter.isalpha()}
-    scripts = {_ALIKE.get(script, script) for script in letters}
+    all_scripts = {name(character, "?").split()[0] for character in text if character.isalpha()}
+    scripts = {_ALIKE.get(script, script) for script in all_scripts}
     return text if len(scripts) == 1 and text.isprintable() and _encoded(text) == encoded else encoded

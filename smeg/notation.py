@@ -63,12 +63,12 @@ def ordinary(text: str) -> str:
 
 def duration(text: str) -> float:
     """Read a duration in seconds: `10s`, `250ms`, `1.5h`, `1h30m`, `2 days`. It needs a unit, except for 0."""
-    said = ordinary(text)
-    if said == "0":
+    normalized = ordinary(text)
+    if normalized == "0":
         return 0.0
-    if re.fullmatch(DURATION_PATTERN, said) is None:
-        raise ValueError(f"{shown(text)} {_no_duration(said)}")
-    return sum(float(amount) * SECONDS[_UNIT_OF[name]] for amount, name in _PARTS.findall(said))
+    if re.fullmatch(DURATION_PATTERN, normalized) is None:
+        raise ValueError(f"{shown(text)} {_no_duration(normalized)}")
+    return sum(float(amount) * SECONDS[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
 
 
 def seconds(text: str) -> float:
@@ -76,28 +76,28 @@ def seconds(text: str) -> float:
     return float(ordinary(text).replace("_", "")) if _is_number(text) else duration(text)
 
 
-def _no_duration(said: str) -> str:
+def _no_duration(normalized: str) -> str:
     """The reason why a text is not a duration."""
-    if _is_number(said):
-        return f"has no unit ({_or(f'{said}{unit}' for unit in 'smhd')})"
-    if re.fullmatch(r"[0-9]+(:[0-9]+)+", said):
-        first, second, *_ = said.split(":")
+    if _is_number(normalized):
+        return f"has no unit ({_or(f'{normalized}{unit}' for unit in 'smhd')})"
+    if re.fullmatch(r"[0-9]+(:[0-9]+)+", normalized):
+        first, second, *_ = normalized.split(":")
         return f"could be minutes or hours (write {int(first)}m{int(second)}s or {int(first)}h{int(second)}m)"
-    if re.fullmatch(r"[0-9]+,[0-9]+ *[a-z]+", said):
-        return f"has a comma (did you mean {said.replace(',', '.')}?)"
-    if re.fullmatch(r"[0-9.]+ *M", said):
-        return f"could be minutes or months (write {said[:-1].rstrip()}m, or how many days)"
-    if said != said.lower() and re.fullmatch(DURATION_PATTERN, said.lower()):
-        return f"has a unit in upper case (did you mean {said.lower()}?)"
-    units = re.findall(r"[^\W\d_]+", said)
+    if re.fullmatch(r"[0-9]+,[0-9]+ *[a-z]+", normalized):
+        return f"has a comma (did you mean {normalized.replace(',', '.')}?)"
+    if re.fullmatch(r"[0-9.]+ *M", normalized):
+        return f"could be minutes or months (write {normalized[:-1].rstrip()}m, or how many days)"
+    if normalized != normalized.lower() and re.fullmatch(DURATION_PATTERN, normalized.lower()):
+        return f"has a unit in upper case (did you mean {normalized.lower()}?)"
+    units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
-    if unknown is not None and said[:1].isdecimal():
+    if unknown is not None and normalized[:1].isdecimal():
         return f"has the unit {shown(unknown)}; units are {_or(SECONDS)}"
-    last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", said)
+    last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", normalized)
     if last is not None and re.fullmatch(DURATION_PATTERN, last[1]) and _UNIT_OF[last[2]] != "ms":
         units_below = list(SECONDS)[list(SECONDS).index(_UNIT_OF[last[2]]) + 1 :]
-        return f"ends without a unit (did you mean {said}{units_below[0]}?)"
-    if len(_PARTS.findall(said)) == len(units) > 1:
+        return f"ends without a unit (did you mean {normalized}{units_below[0]}?)"
+    if len(_PARTS.findall(normalized)) == len(units) > 1:
         return "must have each unit once, from the largest to the smallest"
     return "is not a duration"
 
@@ -118,8 +118,8 @@ def duration_text(value: float) -> str:
 
 def size(text: str, unit: int = 1) -> int:
     """Read a size in bytes: `1420`, `100 MiB`, `1.5 GB`. A number without a unit counts units of `unit` bytes."""
-    said = ordinary(text)
-    found = _SIZE.fullmatch(said) if re.fullmatch(SIZE_PATTERN, said) else None
+    normalized = ordinary(text)
+    found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
     if found is None:
         raise ValueError(f"{shown(text)} is not a size{_meant_number(text)}")
     each = BYTES[found[2].lower()] if found[2] else unit
@@ -128,12 +128,12 @@ def size(text: str, unit: int = 1) -> int:
 
 def whole(text: str) -> int:
     """Read a whole number. Leading zeros are ignored."""
-    said = ordinary(text)
-    if len(said) <= _LONGEST and _DECIMAL.fullmatch(said):
-        return int(said.removesuffix(".0").replace("_", ""))
-    if len(said) <= _LONGEST and _OTHER_BASE.fullmatch(said) and not said.endswith("_"):
-        return int(said.replace("_", ""), 0)
-    raise ValueError(f"{shown(text)} is not a whole number{_meant_number(said)}")
+    normalized = ordinary(text)
+    if len(normalized) <= _LONGEST and _DECIMAL.fullmatch(normalized):
+        return int(normalized.removesuffix(".0").replace("_", ""))
+    if len(normalized) <= _LONGEST and _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
+        return int(normalized.replace("_", ""), 0)
+    raise ValueError(f"{shown(text)} is not a whole number{_meant_number(normalized)}")
 
 
 def number(text: str) -> float:
@@ -148,17 +148,17 @@ def _is_number(text: str) -> bool:
 
 def _meant_number(text: str) -> str:
     """The number that was probably meant, if its digits are in groups."""
-    said = ordinary(text)
-    return f" (did you mean {re.sub('[^0-9]', '', said)}?)" if _GROUPED.fullmatch(said) else ""
+    normalized = ordinary(text)
+    return f" (did you mean {re.sub('[^0-9]', '', normalized)}?)" if _GROUPED.fullmatch(normalized) else ""
 
 
 def truth(text: str) -> bool:
     """Read `true` or `false`, `yes` or `no`, `on` or `off`, in upper or lower case."""
-    said = ordinary(text).lower()
-    if said not in _TRUTH:
-        near = f" (did you mean {_ALMOST_TRUTH[said]}?)" if said in _ALMOST_TRUTH else ""
+    normalized = ordinary(text).lower()
+    if normalized not in _TRUTH:
+        near = f" (did you mean {_ALMOST_TRUTH[normalized]}?)" if normalized in _ALMOST_TRUTH else ""
         raise ValueError(f"{shown(text)} is neither true nor false{near}")
-    return _TRUTH[said]
+    return _TRUTH[normalized]
 
 
 def _or(words: Iterable[str]) -> str:

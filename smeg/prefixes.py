@@ -14,7 +14,7 @@ class Prefix(IPv6Network):
 
     def __init__(self, address: object, strict: bool = True) -> None:
         super().__init__(address, strict)
-        self._place = int(self.network_address), self.prefixlen
+        self._address_and_length = int(self.network_address), self.prefixlen
         self._hash = super().__hash__()
 
     def __hash__(self) -> int:
@@ -22,12 +22,12 @@ class Prefix(IPv6Network):
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Prefix):
-            return self._place == other._place
+            return self._address_and_length == other._address_and_length
         return super().__eq__(other)
 
     def __lt__(self, other: Any) -> bool:
         if isinstance(other, Prefix):
-            return self._place < other._place
+            return self._address_and_length < other._address_and_length
         return super().__lt__(other)
 
 

@@ -25,5 +25,5 @@ def most_by_chance(draws: int, choices: int, seldom: float = SELDOM) -> int:
 
 def _chance(draws: int, count: int, share: float) -> float:
     """The probability that one choice gets exactly `count` draws."""
-    ways = lgamma(draws + 1) - lgamma(count + 1) - lgamma(draws - count + 1)
-    return exp(ways + count * log(share) + (draws - count) * log(1 - share))
+    log_combinations = lgamma(draws + 1) - lgamma(count + 1) - lgamma(draws - count + 1)
+    return exp(log_combinations + count * log(share) + (draws - count) * log(1 - share))

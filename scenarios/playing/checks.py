@@ -280,28 +280,28 @@ class Checks:
     def _by_path(self, check: e.ByPath) -> str:
         wrong = []
         pairs = self._running_pairs(check)
-        for (sender, to), way in zip(pairs, self.stage.traceroutes(pairs), strict=True):
+        for (sender, to), traced in zip(pairs, self.stage.traceroutes(pairs), strict=True):
             shown = self.stage.path(sender, to)
             # Only the hosts themselves know whether a path without a relay uses UDP or TCP.
-            path = "relay" if len(way.hosts) > 2 else "tcp" if shown == "tcp" else "direct"
-            if not way.arrived:
-                wrong.append(_lost((sender, to), way))
+            path = "relay" if len(traced.hosts) > 2 else "tcp" if shown == "tcp" else "direct"
+            if not traced.arrived:
+                wrong.append(_lost((sender, to), traced))
             elif path != check.path:
-                wrong.append(f"{sender} to {to} goes by {' '.join(way.hosts)}")
+                wrong.append(f"{sender} to {to} goes by {' '.join(traced.hosts)}")
             elif shown != path:
                 wrong.append(f"{sender} to {to} is shown as {shown}")
         return _summary(wrong) if pairs else "no two of these hosts are running"
 
     def _reachable(self, check: e.Reachable) -> str:
         pairs = self._running_pairs(check)
-        ways = zip(pairs, self.stage.ways(pairs), strict=True)
-        wrong = [_lost(pair, way) for pair, way in ways if not way.arrived]
+        paths = zip(pairs, self.stage.ways(pairs), strict=True)
+        wrong = [_lost(pair, path) for pair, path in paths if not path.arrived]
         return _summary(wrong) if pairs else "no two of these hosts are running"
 
     def _unreachable(self, check: e.Unreachable) -> str:
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
-        ways = zip(pairs, self.stage.ways(pairs), strict=True)
-        wrong = [f"{one} reaches {to} by {' '.join(way.hosts)}" for (one, to), way in ways if way.arrived]
+        paths = zip(pairs, self.stage.ways(pairs), strict=True)
+        wrong = [f"{one} reaches {to} by {' '.join(path.hosts)}" for (one, to), path in paths if path.arrived]
         return _summary(wrong) if pairs else NOBODY
 
     def _shares(self, check: e.SharesWithin) -> str:
@@ -309,9 +309,9 @@ class Checks:
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
         taken: Counter[str] = Counter(dict.fromkeys(over, 0))
         senders = set()
-        for way in self.stage.traceroutes(pairs):
-            senders.add(way.hosts[0])
-            taken.update(host for host in way.hosts[1:-1] if host in taken)
+        for path in self.stage.traceroutes(pairs):
+            senders.add(path.hosts[0])
+            taken.update(host for host in path.hosts[1:-1] if host in taken)
         mean = sum(taken.values()) / max(1, len(over))
         if not mean:
             return "no packet passes any of them"
@@ -325,14 +325,14 @@ class Checks:
         over, chosen = set(self.chooser.stable_hosts(check.over)), self.chooser.stable_hosts(check.hosts)
         senders = [sender for sender in chosen if self.truth.running(sender) and sender not in over]
         wrong = [] if senders else ["none of the senders is up"]
-        for sender, way in zip(senders, self.stage.trace_to_prefix(senders, check.prefix), strict=True):
-            if not way.arrived or way.hosts[-1] not in over:
-                wrong.append(f"packets from {sender} end at {way.hosts[-1]}: {way.end}")
+        for sender, path in zip(senders, self.stage.trace_to_prefix(senders, check.prefix), strict=True):
+            if not path.arrived or path.hosts[-1] not in over:
+                wrong.append(f"packets from {sender} end at {path.hosts[-1]}: {path.end}")
         return _summary(wrong)
 
 
-def _lost(pair: Pair, way: PacketPath) -> str:
-    return f"{pair[0]} to {pair[1]}: {way.end}, by {' '.join(way.hosts)}"
+def _lost(pair: Pair, path: PacketPath) -> str:
+    return f"{pair[0]} to {pair[1]}: {path.end}, by {' '.join(path.hosts)}"
 
 
 def _difference(template: str, found: frozenset[str] | set[str], right: frozenset[str] | set[str]) -> str:

@@ -50,16 +50,16 @@ class HostChooser:
         side of their own."""
         made: list[tuple[str, ...]] = []
         taken: set[str] = set()
-        rest: int | None = None
+        rest_side: int | None = None
         for number, side in enumerate(sides):
             if s.Rest() in side:
-                rest = number
+                rest_side = number
             chosen = self.hosts(Selection(tuple(one for one in side if not isinstance(one, s.Rest))))
             made.append(tuple(host for host in chosen if host not in taken))
             taken.update(made[-1])
         left = tuple(host for host in self._truth.hosts if host not in taken)
-        if rest is not None:
-            made[rest] += left
+        if rest_side is not None:
+            made[rest_side] += left
         elif left:
             made.append(left)
         return tuple(made)

@@ -133,7 +133,7 @@ def prove_writable(path: Path) -> None:
     made: list[Path] = []
     files = (_fresh(path), path)
     try:
-        made += [place for place in (*files, *path.parents) if not place.exists()]
+        made += [entry for entry in (*files, *path.parents) if not entry.exists()]
         path.parent.mkdir(parents=True, exist_ok=True)
         for file in files:
             with file.open("ab"):
@@ -141,9 +141,9 @@ def prove_writable(path: Path) -> None:
     except OSError as error:
         raise LocalError("unwritable", f"cannot write {path}: {error.strerror}", "name another place") from error
     finally:
-        for place in made:
+        for entry in made:
             with suppress(OSError):
-                place.unlink() if place in files else place.rmdir()
+                entry.unlink() if entry in files else entry.rmdir()
 
 
 def read(path: Path) -> Recorded:
@@ -151,7 +151,7 @@ def read(path: Path) -> Recorded:
     try:
         if path.stat().st_size > MAX_RECORD:
             raise LocalError("bad-record", f"{path} is larger than {MAX_RECORD} bytes", "see `run --report`")
-        said = orjson.loads(path.read_bytes())
+        fields = orjson.loads(path.read_bytes())
     except OSError as error:
         raise LocalError("record-unreadable", f"cannot read {path}: {error}", "give an existing file") from error
     except orjson.JSONDecodeError as error:
@@ -159,24 +159,24 @@ def read(path: Path) -> Recorded:
             "bad-record", f"{path} is not JSON: {error}", "give what `run --report` has written"
         ) from error
     try:
-        if said["form"] != FORM:
-            raise LocalError("bad-record", f"{path} has the form {said['form']!r}", f"this version reads {FORM}")
+        if fields["form"] != FORM:
+            raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORM}")
         return Recorded(
-            _origin(said),
-            tuple((_number(one["line"]), _text(one["about"]), one["held"] is True) for one in said["verdicts"]),
-            tuple(_text(mark) for mark in said["marks"]),
+            _origin(fields),
+            tuple((_number(one["line"]), _text(one["about"]), one["held"] is True) for one in fields["verdicts"]),
+            tuple(_text(mark) for mark in fields["marks"]),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 
 
-def _origin(said: Any) -> Run:
+def _origin(fields: Any) -> Run:
     origin = Run(
-        parse(_text(said["script"]), _text(said["source"])),
-        _number(said["nodes"]),
-        _number(said["seed"]),
-        _text(said["world"]),
-        float(said["patience"]),
+        parse(_text(fields["script"]), _text(fields["source"])),
+        _number(fields["nodes"]),
+        _number(fields["seed"]),
+        _text(fields["world"]),
+        float(fields["patience"]),
     )
     if origin.world not in WORLDS:
         raise ValueError(f"its world is {origin.world!r}, and there are {' and '.join(WORLDS)}")

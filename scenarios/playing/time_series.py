@@ -93,12 +93,12 @@ class TimeSeries:
 
     def _thin(self) -> None:
         """Keep only the later one of every two samples, with the sums of both."""
-        first, *rest = self._samples
+        first, *later = self._samples
         kept = [first]
-        for one, other in zip(rest[::2], rest[1::2], strict=False):
+        for one, other in zip(later[::2], later[1::2], strict=False):
             busiest = max(one[3], other[3])
             kept.append([other[0], one[1] + other[1], one[2] + other[2], busiest, other[4]])
-        self._samples = kept + ([rest[-1]] if len(rest) % 2 else [])
+        self._samples = kept + ([later[-1]] if len(later) % 2 else [])
         self._every *= 2
 
     def _mesh(self, mesh: str) -> list[Any]:
@@ -129,7 +129,7 @@ class TimeSeries:
         return [
             [
                 self._state(host),
-                [place for place, mesh in enumerate(self._meshes) if host in truth.members[mesh]],
+                [index for index, mesh in enumerate(self._meshes) if host in truth.members[mesh]],
                 self._stage.relay(host) if truth.roles[host] == "client" and truth.running(host) else None,
             ]
             for host in truth.hosts

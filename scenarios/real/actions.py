@@ -170,7 +170,7 @@ class RealActions:
         def made(role: str, answer: Answer) -> None:
             answers[role] = answer
             if len(answers) == len(roles):
-                tokens = {one: str(said["token"]) for one, said in answers.items() if not isinstance(said, Problem)}
+                tokens = {one: str(reply["token"]) for one, reply in answers.items() if not isinstance(reply, Problem)}
                 then(tokens if len(tokens) == len(roles) else None)
 
         for role in roles:

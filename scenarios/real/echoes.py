@@ -47,7 +47,7 @@ class Pinger:
         assert self._process.stdout is not None
         self._out = self._process.stdout.fileno()
         os.set_blocking(self._out, False)
-        self._rest = b""
+        self._partial_line = b""
         self._number = 0
         self._sent: dict[int, tuple[float, Ended]] = {}
         self.ready = False
@@ -74,7 +74,7 @@ class Pinger:
         if not data:
             self._reactor.forget(self._out)
             return
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
             if line == b"ready":
                 self.ready = True

@@ -44,9 +44,9 @@ class Namespaces:
         )
         assert self._process.stdout is not None
         assert self._process.stderr is not None
-        with self._process.stdout as said, self._process.stderr as complaints:
-            ready, _, _ = select.select([said], [], [], START_TIMEOUT)
-            if not ready or said.readline() != b"ready\n":
+        with self._process.stdout as output, self._process.stderr as complaints:
+            ready, _, _ = select.select([output], [], [], START_TIMEOUT)
+            if not ready or output.readline() != b"ready\n":
                 self._process.kill()
                 self.close()
                 raise _refused(complaints.read().decode(errors="replace").strip() if ready else "it takes too long")

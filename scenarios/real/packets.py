@@ -94,9 +94,9 @@ class RealPackets:
         for number, (sender, to) in enumerate(pairs):
             self._echo(sender, self.address(sender, to), HOPS, partial(found.__setitem__, number))
         self._reactor.run(self.patience, lambda: len(found) == len(pairs))
-        return [self._way(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
+        return [self._packet_path(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
 
-    def _way(self, sender: str, to: str, outcome: Outcome | None) -> PacketPath:
+    def _packet_path(self, sender: str, to: str, outcome: Outcome | None) -> PacketPath:
         if outcome is None:
             return PacketPath((sender,), False, "no answer")
         if outcome.what == "reply":

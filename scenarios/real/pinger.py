@@ -86,7 +86,7 @@ def _receive(one: socket.socket, identifier: int) -> None:
 
 
 def main() -> None:
-    one, identifier, rest = open_socket(), os.getpid() & 0xFFFF, b""
+    one, identifier, partial_line = open_socket(), os.getpid() & 0xFFFF, b""
     sources: list[socket.socket | int] = [0, one]
     listener = socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6) if len(sys.argv) > 1 else None
     sources += [listener] if listener is not None else []
@@ -101,7 +101,7 @@ def main() -> None:
                 data = os.read(0, 1 << 16)
                 if not data:
                     return
-                *lines, rest = (rest + data).split(b"\n")
+                *lines, partial_line = (partial_line + data).split(b"\n")
                 for line in lines:
                     _send(one, identifier, line.decode())
 

@@ -96,15 +96,19 @@ def receive(one: socket.socket) -> list[bytes]:
 
 
 def main() -> None:
-    air, paces, ways = Air(random.Random()), dict[str, Pace](), dict[socket.socket, tuple[socket.socket, Pace, bool]]()
+    air, paces, directions = (
+        Air(random.Random()),
+        dict[str, Pace](),
+        dict[socket.socket, tuple[socket.socket, Pace, bool]](),
+    )
     for pair in sys.argv[1:]:
         port, far = pair.split(":")
         paces[port] = Pace()
         near_end, far_end = open_port(port), open_port(far)
-        ways[near_end], ways[far_end] = (far_end, paces[port], False), (near_end, paces[port], True)
+        directions[near_end], directions[far_end] = (far_end, paces[port], False), (near_end, paces[port], True)
     os.write(1, b"ready\n")
-    sources: list[socket.socket | int] = [0, *ways]
-    rest = b""
+    sources: list[socket.socket | int] = [0, *directions]
+    partial_line = b""
     while True:
         now, wake = time.monotonic(), air.next_at()
         wait = None if wake is None else max(0.0, wake - now)
@@ -113,11 +117,11 @@ def main() -> None:
                 data = os.read(0, 1 << 16)
                 if not data:
                     return
-                *lines, rest = (rest + data).split(b"\n")
+                *lines, partial_line = (partial_line + data).split(b"\n")
                 for port, delay, reordered in (line.decode().split() for line in lines):
                     paces[port].delay, paces[port].reordered = float(delay), float(reordered)
                 continue
-            out, pace, to_host = ways[ready]
+            out, pace, to_host = directions[ready]
             now = time.monotonic()
             for frame in receive(ready):
                 takes = pace.towards_host(air.chance) if to_host else pace.delay

@@ -249,7 +249,7 @@ class RealStage:
             if row["role"] == "peer"
         }
         # In the alphabet of ids, letters come before digits.
-        return tuple(sorted(ids, key=lambda name: [(letter.isdigit(), letter) for letter in ids[name]]))
+        return tuple(sorted(ids, key=lambda name: [(character.isdigit(), character) for character in ids[name]]))
 
     def relay(self, client: str) -> str | None:
         for view in self.views[client].by_mesh.values():
@@ -280,7 +280,7 @@ class RealStage:
         self._update_addresses()
         target = str(INTERNET_ADDRESS if INTERNET_ADDRESS in prefix else next(iter(prefix.hosts())))
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.
-        return [replace(way, arrived=True) for way in self.packets.trace([(sender, target) for sender in senders])]
+        return [replace(path, arrived=True) for path in self.packets.trace([(sender, target) for sender in senders])]
 
     def longest_outage(self) -> tuple[float, str]:
         return self.traffic.longest()

@@ -89,7 +89,7 @@ class Links:
             if link.deaf:
                 lines.append(f'oifname "{name}" drop')
             if link.without_udp:
-                lines += [f'{way}ifname "{name}" meta l4proto udp drop' for way in "io"]
+                lines += [f'{direction}ifname "{name}" meta l4proto udp drop' for direction in "io"]
             if link.loss > 0:
                 lost = f"{_chance(link.loss)} drop"
                 lines += [f'iifname "{name}" {lost}', f'oifname "{name}" {lost}']
@@ -111,15 +111,17 @@ class Links:
 
     def towards_host(self, name: str) -> list[str]:
         """The arguments of netem for the switch's end of a link. Empty if it is not needed."""
-        told = self.from_host(name)
+        options = self.from_host(name)
         if self.reordered > 0:
             # On a link without delay, all messages stay behind but those that overtake. On one with a delay, the delays
             # vary so much that messages overtake each other.
             behind = f"{STRAGGLE * 1000:g}ms"
-            told = [*told, behind] if told else ["delay", behind, "reorder", f"{(1 - self.reordered) * 100:g}%"]
+            options = (
+                [*options, behind] if options else ["delay", behind, "reorder", f"{(1 - self.reordered) * 100:g}%"]
+            )
         if self.duplicate > 0:
-            told += ["duplicate", f"{self.duplicate * 100:g}%"]
-        return told
+            options += ["duplicate", f"{self.duplicate * 100:g}%"]
+        return options
 
     def from_host(self, name: str) -> list[str]:
         """The arguments of netem for the host's end of a link."""
@@ -202,12 +204,12 @@ class Underlay:
         self._slow.stdin.write(line.encode())
         self._slow.stdin.flush()
 
-    def _queue(self, name: str, device: str, told: list[str], run: Callable[[list[str]], _Ran]) -> None:
-        if told == self._queues.get((name, device), []):
+    def _queue(self, name: str, device: str, options: list[str], run: Callable[[list[str]], _Ran]) -> None:
+        if options == self._queues.get((name, device), []):
             return
-        self._queues[name, device] = told
-        argv = ["tc", "qdisc", "replace" if told else "delete", "dev", device, "root"]
-        self._run(run([*argv, "netem", "limit", MOST_QUEUED, *told] if told else argv))
+        self._queues[name, device] = options
+        argv = ["tc", "qdisc", "replace" if options else "delete", "dev", device, "root"]
+        self._run(run([*argv, "netem", "limit", MOST_QUEUED, *options] if options else argv))
 
     def _run(self, done: _Ran) -> None:
         if done.returncode != 0:

@@ -27,14 +27,14 @@ class WrongClocks:
         self._changed = -1
 
     def wall(self) -> float:
-        self._look()
+        self._poll()
         return self._true_wall() + self._ahead
 
     def monotonic(self) -> float:
-        self._look()
+        self._poll()
         return self._counted + (self._true_monotonic() - self._since) * self._rate
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         now = self._true_monotonic()
         if now < self._looked + LOOK:
             return

@@ -115,9 +115,9 @@ class _Scale:
         return "M" + "L".join(f"{x_of(self._run, at):.1f} {self.y(value):.1f}" for at, value in points)
 
     def stairs(self, points: Sequence[Point]) -> str:
-        first, *rest = points
+        first, *others = points
         begun = f"M{x_of(self._run, first[0]):.1f} {self.y(first[1]):.1f}"
-        return begun + "".join(f"H{x_of(self._run, at):.1f}V{self.y(value):.1f}" for at, value in rest)
+        return begun + "".join(f"H{x_of(self._run, at):.1f}V{self.y(value):.1f}" for at, value in others)
 
     def rules(self, say: Callable[[float], str]) -> str:
         step = steps(self._high - self._low, 4)[1]
@@ -132,10 +132,10 @@ class _Scale:
 
 def spread(run: RunData) -> list[str]:
     """For each event in which hosts went down: how soon the other members knew of it."""
-    said = []
+    lines = []
     for name, pairs, times in delays(run)[:MOST_EVENTS]:
         known = len(times) / pairs
         words = f"half of the members knew it after {number(times[pairs // 2])} s, " if known > 0.5 else ""
         words += f"the last after {number(times[-1])} s" if known >= 1 else f"{known:.0%} in the end"
-        said.append(f"{name}: {words}" + (f" ({pairs:,} had to learn of it)" if pairs > 1 else ""))
-    return said
+        lines.append(f"{name}: {words}" + (f" ({pairs:,} had to learn of it)" if pairs > 1 else ""))
+    return lines

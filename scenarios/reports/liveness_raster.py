@@ -55,7 +55,7 @@ class _Beliefs:
         self._columns = columns
         self._state = {site.name: site.state for site in run.before}
         self._meshes = {
-            one.name: [run.meshes[place] for place in sorted({*one.meshes, *other.meshes})]
+            one.name: [run.meshes[index] for index in sorted({*one.meshes, *other.meshes})]
             for one, other in zip(run.before, run.after, strict=True)
         }
         self._running: Counter[str] = Counter()
@@ -79,20 +79,20 @@ class _Beliefs:
         """The row of each host."""
         run = self._run
         moments = sorted(
-            [(at, 0, place) for place, (at, *_) in enumerate(run.turns)]
-            + [(at, 1, place) for place, (at, *_) in enumerate(run.changes)]
+            [(at, 0, index) for index, (at, *_) in enumerate(run.turns)]
+            + [(at, 1, index) for index, (at, *_) in enumerate(run.changes)]
         )
         for host in run.hosts:
             self._drawn[host] = bytearray(self._columns)
             self._since[host] = (self._value(host), 0)
         column, touched = 0, set[str]()
-        for at, kind, place in moments:
+        for at, kind, index in moments:
             now = min(self._columns - 1, int(at / run.span * self._columns))
             if now > column:
                 self._draw(touched, column)
                 touched.clear()
                 column = now
-            touched.update(self._turn(place) if kind == 0 else self._change(place))
+            touched.update(self._turn(index) if kind == 0 else self._change(index))
         self._draw(touched, column)
         for host, (value, since) in self._since.items():
             self._drawn[host][since:] = bytes([value]) * (self._columns - since)
@@ -113,13 +113,13 @@ class _Beliefs:
         known |= gone
         known -= back
 
-    def _change(self, place: int) -> set[str]:
-        _, host, mesh, gone, back = self._run.changes[place]
+    def _change(self, index: int) -> set[str]:
+        _, host, mesh, gone, back = self._run.changes[index]
         self._believe(host, {(one, mesh) for one in gone}, {(one, mesh) for one in back})
         return {*gone, *back}
 
-    def _turn(self, place: int) -> set[str]:
-        _, host, state = self._run.turns[place]
+    def _turn(self, index: int) -> set[str]:
+        _, host, state = self._run.turns[index]
         was_up = self._up(host)
         known = self._thinks[host]
         if was_up:
@@ -167,7 +167,7 @@ def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
         subjects = {host for host in event.hosts if states[host] in (HostState.DOWN.value, HostState.OFF.value)}
         end = min((other.at for other in run.events if other.at > event.until and other.verb == "start"
                    and subjects & set(other.hosts)), default=run.seconds)  # fmt: skip
-        meshes = {site.name: {run.meshes[place] for place in site.meshes} for site in run.before}
+        meshes = {site.name: {run.meshes[index] for index in site.meshes} for site in run.before}
         up = Counter(mesh for host in run.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
         pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])
         times: dict[tuple[str, str, str], float] = {}

@@ -15,11 +15,11 @@ Colour = tuple[int, int, int, int]
 def tag(name: str, content: str = "", **attributes: object) -> str:
     """An element. `content` must be markup already. The attribute `class_` is written `class`, and `stroke_width` is
     written `stroke-width`."""
-    said = "".join(
+    attribute_text = "".join(
         f' {key.rstrip("_").replace("_", "-")}="{escape(number(value) if isinstance(value, float) else str(value))}"'
         for key, value in attributes.items()
     )
-    return f"<{name}{said}>{content}</{name}>"
+    return f"<{name}{attribute_text}>{content}</{name}>"
 
 
 def words(text: object) -> str:

@@ -91,7 +91,7 @@ def _sections(run: RunData, name: str) -> list[str]:
     quiet = strips.quiet_hosts(run)
     kept = f" {quiet:,} others were up all the time, and no host thought them dead." if quiet else ""
     unsaid = f" {run.left_out:,} later changes are left out." if run.left_out else ""
-    said = "".join(tag("li", words(one)) for one in curves.spread(run))
+    items = "".join(tag("li", words(one)) for one in curves.spread(run))
     return [
         _section("What had to hold", _verdicts(run.verdicts) if run.verdicts else ""),
         _section("What happened", _figure(strips.faults(run), _kinds())),
@@ -100,7 +100,7 @@ def _sections(run: RunData, name: str) -> list[str]:
             tag("p", words(f"Each row is a host, and each column a moment.{kept}{unsaid}"), class_="note")
             + _figure(strips.knowledge(run), _legend()),
         ),
-        _section("How fast it was known", tag("ul", said) if said else ""),
+        _section("How fast it was known", tag("ul", items) if items else ""),
         _section("Leader and liveness", _figure(curves.leaders(run)) + _figure(curves.alive(run), _lines())),
         _section("What was sent", _figure(curves.traffic(run))),
         _section("Again", _again(run, name)),
@@ -190,6 +190,6 @@ def _facts(run: RunData) -> str:
          round(one.volume / max(1e-9, one.at - before.at))]
         for before, one in list(zip(run.samples, run.samples[1:], strict=False))[::every]
     ]  # fmt: skip
-    said = {"span": run.span, "left": strips.LEFT, "long": strips.LONG, "wide": strips.WIDE, "samples": samples}
+    script_data = {"span": run.span, "left": strips.LEFT, "long": strips.LONG, "wide": strips.WIDE, "samples": samples}
     # The text must not end the element that contains it.
-    return orjson.dumps(said).decode().replace("<", "\\u003c")
+    return orjson.dumps(script_data).decode().replace("<", "\\u003c")

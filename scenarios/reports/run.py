@@ -99,14 +99,14 @@ def told(record: Mapping[str, Any]) -> RunData:
     """Read a record. Raises `LocalError` if it is not the record of a run, or if its version did not record a story
     yet."""
     try:
-        return _told(record)
+        return _run_data(record)
     except (KeyError, TypeError, ValueError, IndexError) as error:
         raise LocalError(
             "bad-record", f"cannot create a report from this record: {error!r}", "replay it with --report"
         ) from error
 
 
-def _told(record: Mapping[str, Any]) -> RunData:
+def _run_data(record: Mapping[str, Any]) -> RunData:
     script = parse(record["script"], record["source"])
     story, seen = record["story"], record["seen"]
     hosts = tuple(record["hosts"])
@@ -146,8 +146,8 @@ def _host_info(host: str, row: Any, groups: Mapping[str, tuple[str, str]]) -> Ho
 
 def _events(record: Mapping[str, Any], script: Script) -> tuple[EventSpan, ...]:
     last: dict[int, float] = {}
-    for at, place, _ in record["story"]["deeds"]:
-        last[place] = float(at)
+    for at, index, _ in record["story"]["deeds"]:
+        last[index] = float(at)
     found = []
     for one in record["events"]:
         event = script.timeline[one["place"]]

@@ -83,7 +83,7 @@ def faults(run: RunData) -> str:
     drawn = []
     left_out = 0
     for event in run.events:
-        text = _said(event, len(run.hosts))
+        text = _event_label(event, len(run.hosts))
         begin, end = x_of(run, event.at), x_of(run, event.until)
         wide = 14 + 6.7 * len(text)
         free = end + wide if end + wide < WIDE else max(end, begin + 8)
@@ -104,7 +104,7 @@ def _starts(begin: float, end: float, wide: float) -> float:
     return begin - 8 if end + wide < WIDE else begin - wide
 
 
-def _said(event: EventSpan, all_hosts: int) -> str:
+def _event_label(event: EventSpan, all_hosts: int) -> str:
     count = len(event.hosts)
     some = f"{count} hosts" if count < all_hosts else "everyone"
     whom = event.hosts[0] if count == 1 else some if count else ""

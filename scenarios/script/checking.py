@@ -18,12 +18,12 @@ def check(script: Script, found: MistakeLog) -> None:
             found.wrong(groups[name].line, f"hosts.{name}", "is a host of another group, too", "another name")
         if groups[name].begins is not Begins.OUTSIDE and not script.meshes_of(groups[name]):
             found.wrong(groups[name].line, f"hosts.{name}", "is in no mesh", "one that has it, or `begins: outside`")
-    for mesh, said in script.meshes.items():
+    for mesh, mesh_groups in script.meshes.items():
         line = found.lines.get(f"meshes.{mesh}", 1)
-        for name in said:
+        for name in mesh_groups:
             if name not in groups:
                 found.missing(line, f"meshes.{mesh}", "group", name, groups)
-        founders = [*said, *(name for name, meshes in script.bridges.items() if mesh in meshes)]
+        founders = [*mesh_groups, *(name for name, meshes in script.bridges.items() if mesh in meshes)]
         able = [name for name in founders if name in groups and _may_found(script, name)]
         if groups and not able:
             found.wrong(

@@ -26,7 +26,7 @@ SHORTEST = 0.05
 def check_timeline(script: Script, found: MistakeLog) -> None:
     before: list[str] = []
     last = 0.0
-    for place, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
+    for index, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
         verb = a.WORDS[type(event.action)]
         if event.at is not None and event.at < last:
             found.wrong(event.line, verb, f"is at {event.at:g} s, after one at {last:g} s", "events in order")
@@ -35,10 +35,10 @@ def check_timeline(script: Script, found: MistakeLog) -> None:
         if event.after is not None:
             check_names(script, found, event.line, "after", event.after, before)
             if isinstance(event.after, OF_ALL_TIME):
-                said = f"{CHECK_WORDS[type(event.after)]} cannot begin to hold: it holds until it fails"
-                found.wrong(event.line, "after", said, "a check that can start to hold")
+                message = f"{CHECK_WORDS[type(event.after)]} cannot begin to hold: it holds until it fails"
+                found.wrong(event.line, "after", message, "a check that can start to hold")
             if isinstance(event.after, KnownByAll) and before:
-                of = script.place(event.after.event) if event.after.event else place - 1
+                of = script.place(event.after.event) if event.after.event else index - 1
                 _is_known(script, found, event.line, event.after, of)
         match event.action:
             case a.Partition(sides) if len(sides) < 2:
@@ -46,8 +46,8 @@ def check_timeline(script: Script, found: MistakeLog) -> None:
             case a.Partition(sides) if sum(Rest() in side for side in sides) > 1:
                 found.wrong(event.line, verb, "has `rest` twice", "it once")
             case a.Flap(_, lasts, down, up) if not lasts or min(down, up) < SHORTEST or lasts > MOST * (down + up):
-                said = f"is down {down:g} s and up {up:g} s, for {lasts:g} s"
-                found.wrong(event.line, verb, said, f"{SHORTEST:g} s or longer each, at most {MOST} times")
+                message = f"is down {down:g} s and up {up:g} s, for {lasts:g} s"
+                found.wrong(event.line, verb, message, f"{SHORTEST:g} s or longer each, at most {MOST} times")
             case a.Traffic(each=each) if each < SHORTEST:
                 found.wrong(event.line, verb, f"has {each:g} s between two packets", f"{SHORTEST:g} s or longer")
             case a.Heal(hosts) if hosts != EVERYONE:
@@ -83,32 +83,32 @@ def _may_mean(script: Script, hosts: Selection, which: Callable[[Group], bool]) 
 def check_expectations(script: Script, found: MistakeLog) -> None:
     events = [event.name for event in script.timeline]
     for one in script.expect:
-        place = CHECK_WORDS[type(one.check)]
+        location = CHECK_WORDS[type(one.check)]
         if one.after:
-            check_event(script, found, one.line, place, one.after, events)
+            check_event(script, found, one.line, location, one.after, events)
         if (one.when is When.EVENTUALLY or isinstance(one.check, KnownByAll)) and not events:
-            found.wrong(one.line, place, "has no event to count from", "a timeline with at least one event")
-        _can_fail(script, found, one.line, place, one.check)
+            found.wrong(one.line, location, "has no event to count from", "a timeline with at least one event")
+        _can_fail(script, found, one.line, location, one.check)
         if one.when is When.EVENTUALLY and isinstance(one.check, OF_ALL_TIME):
-            found.wrong(one.line, place, "would always hold at once", "this check under `always` or `at-end`")
+            found.wrong(one.line, location, "would always hold at once", "this check under `always` or `at-end`")
         if isinstance(one.check, KnownByAll) and events:
             _is_known(script, found, one.line, one.check, script.place(one.check.event or one.after))
-        check_names(script, found, one.line, place, one.check, events)
+        check_names(script, found, one.line, location, one.check, events)
 
 
-def _can_fail(script: Script, found: MistakeLog, line: int, place: str, check: Check) -> None:
+def _can_fail(script: Script, found: MistakeLog, line: int, location: str, check: Check) -> None:
     """Report a check that can never fail, or never hold."""
     lasts = max([0.0, *(begins for begins, _ in script.schedule())]) + script.lasts
     match check:
         case Outage() if not script.uses(a.Traffic):
-            found.wrong(line, place, "has no packets to count", "`traffic` in the timeline")
+            found.wrong(line, location, "has no packets to count", "`traffic` in the timeline")
         case Bounded(rate=rate) if rate and lasts < RATED:
-            said = f"counts messages over {RATED:g} s, but the run may last only {lasts:g} s"
-            found.wrong(line, place, said, "a longer `lasts`")
+            message = f"counts messages over {RATED:g} s, but the run may last only {lasts:g} s"
+            found.wrong(line, location, message, "a longer `lasts`")
         case SharesWithin(factor=factor) if factor < 1:
             found.wrong(
                 line,
-                place,
+                location,
                 f"has the factor {factor:g}",
                 "at least 1, because the busiest never has less than the average",
             )
@@ -121,11 +121,11 @@ def _is_known(script: Script, found: MistakeLog, line: int, check: KnownByAll, e
     action, first = script.timeline[event].action, next(iter(script.meshes), "")
     match action:
         case a.Isolate(receiving=True):
-            said = "hosts that receive nothing may be thought dead or alive"
-            found.wrong(line, "known-by-all", said, GONE_OR_BACK)
+            message = "hosts that receive nothing may be thought dead or alive"
+            found.wrong(line, "known-by-all", message, GONE_OR_BACK)
         case a.Join() | a.Leave() | a.Evict() if (action.mesh or first) != (check.mesh or first):
-            said = f"is about {check.mesh or first}, and {script.timeline[event].name} about {action.mesh or first}"
-            found.wrong(line, "known-by-all", said, f"`mesh: {action.mesh or first}`")
+            message = f"is about {check.mesh or first}, and {script.timeline[event].name} about {action.mesh or first}"
+            found.wrong(line, "known-by-all", message, f"`mesh: {action.mesh or first}`")
         case _ if isinstance(action, CHANGES_NO_MEMBER):
-            said = f"after {a.WORDS[type(action)]} no host is gone, back or new"
-            found.wrong(line, "known-by-all", said, GONE_OR_BACK)
+            message = f"after {a.WORDS[type(action)]} no host is gone, back or new"
+            found.wrong(line, "known-by-all", message, GONE_OR_BACK)

@@ -139,7 +139,7 @@ class Script:
         unique. An empty name means the last event. Returns -1 if there is no such event."""
         if not event:
             return len(self.timeline) - 1
-        return next((place for place, one in enumerate(self.timeline) if one.name == event), -1)
+        return next((index for index, one in enumerate(self.timeline) if one.name == event), -1)
 
     def schedule(self) -> list[tuple[float, float]]:
         """For each event the earliest times, in seconds, at which it begins and at which it is completely over."""
@@ -195,17 +195,20 @@ class Script:
         up to that."""
         given = {group.name: _counted(group, nodes) for group in self.hosts if group.count != REST}
         left = nodes - sum(given.values())
-        rest = [group.name for group in self.hosts if group.count == REST]
+        rest_groups = [group.name for group in self.hosts if group.count == REST]
         where = f"{self.source or self.name}:{min(group.line for group in self.hosts)}: hosts"
-        if left < len(rest):
-            least = sum(given.values()) + len(rest)
+        if left < len(rest_groups):
+            least = sum(given.values()) + len(rest_groups)
             hint = f"at least --nodes {least}, or `nodes: {least}` in the script"
             raise LocalError("too-few-nodes", f"{where}: need more than {nodes} in all", hint)
         # Percentages are rounded down, so a few hosts may be left over.
-        if not rest and left >= (1 if self.fixed else len(self.hosts)):
+        if not rest_groups and left >= (1 if self.fixed else len(self.hosts)):
             hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
             raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - left}, not {nodes}", hint)
-        given.update((name, left // len(rest) + (place < left % len(rest))) for place, name in enumerate(rest))
+        given.update(
+            (name, left // len(rest_groups) + (index < left % len(rest_groups)))
+            for index, name in enumerate(rest_groups)
+        )
         return {group.name: given[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:

@@ -28,32 +28,34 @@ class MistakeLog:
     near: Callable[[str, Collection[str]], str]
     """Says what was expected instead of an unknown name: the most similar known name, or a list of all of them."""
 
-    def missing(self, line: int, place: str, kind: str, name: str, known: Collection[str]) -> None:
-        self.wrong(line, place, f"there is no {kind} {name}", self.near(name, known))
+    def missing(self, line: int, location: str, kind: str, name: str, known: Collection[str]) -> None:
+        self.wrong(line, location, f"there is no {kind} {name}", self.near(name, known))
 
 
 def check_names(
-    script: Script, found: MistakeLog, line: int, place: str, said: Action | Check, events: Collection[str]
+    script: Script, found: MistakeLog, line: int, location: str, item: Action | Check, events: Collection[str]
 ) -> None:
     """Check that everything that an action or a check refers to exists."""
-    for spec in specs(type(said)):
-        value = getattr(said, spec.field)
+    for spec in specs(type(item)):
+        value = getattr(item, spec.field)
         if spec.kind is KINDS[MeshName] and value and value not in script.meshes:
-            found.missing(line, place, "mesh", value, script.meshes)
+            found.missing(line, location, "mesh", value, script.meshes)
         elif spec.key == "event" and value:
-            check_event(script, found, line, place, value, events)
+            check_event(script, found, line, location, value, events)
         elif spec.sides or spec.hosts:
             for selection in value if spec.sides else [value]:
                 for selector in selection:
                     if isinstance(selector, Rest) and not spec.sides:
-                        found.wrong(line, place, "uses `rest`", "`rest` only as a side of a partition")
+                        found.wrong(line, location, "uses `rest`", "`rest` only as a side of a partition")
                     if isinstance(selector, Of):
-                        check_event(script, found, line, place, selector.event, events)
+                        check_event(script, found, line, location, selector.event, events)
                     for kind, name, known in _named(script, selector):
-                        found.missing(line, place, kind, name, known)
+                        found.missing(line, location, kind, name, known)
 
 
-def check_event(script: Script, found: MistakeLog, line: int, place: str, name: str, events: Collection[str]) -> None:
+def check_event(
+    script: Script, found: MistakeLog, line: int, location: str, name: str, events: Collection[str]
+) -> None:
     """Check that `name` is one of `events`, and that only one event has this name."""
     alike = [event.line for event in script.timeline if event.name == name]
     # An event with a mistake in its verb and without `as` has an empty name. `name` may be the verb that was meant
@@ -62,14 +64,14 @@ def check_event(script: Script, found: MistakeLog, line: int, place: str, name: 
     if name not in named and name in VERBS and "" in events:
         return
     if not named:
-        found.wrong(line, place, f"there is no event {name}", "one that comes before it")
+        found.wrong(line, location, f"there is no event {name}", "one that comes before it")
     elif name not in named:
-        found.missing(line, place, "event", name, named)
+        found.missing(line, location, "event", name, named)
     elif len(alike) > 1:
         lines = ", ".join(str(one) for one in alike[:NAMED])
         found.wrong(
             line,
-            place,
+            location,
             f"{name} may be any of the events in lines {lines}",
             "a name for the right one, by `as`",
         )
@@ -108,9 +110,9 @@ def check_hosts(script: Script, nodes: int) -> None:
     """Check that all hosts that a script names exist if there are `nodes` hosts in all. Raises `LocalError` if one does
     not."""
     counts, wrong = script.counts(nodes), []
-    said: list[tuple[int, Action | Check | None]] = [(one.line, one.check) for one in script.expect]
-    said += [(event.line, one) for event in script.timeline for one in (event.action, event.after)]
-    for line, one in said:
+    items: list[tuple[int, Action | Check | None]] = [(one.line, one.check) for one in script.expect]
+    items += [(event.line, one) for event in script.timeline for one in (event.action, event.after)]
+    for line, one in items:
         for name in _hosts_named(one) if one is not None else ():
             group, _, number = name.rpartition("-")
             if name not in counts and int(number) > counts[group]:
@@ -120,9 +122,9 @@ def check_hosts(script: Script, nodes: int) -> None:
         raise LocalError("too-few-nodes", message, "more --nodes, or another host")
 
 
-def _hosts_named(said: Action | Check) -> Iterator[str]:
+def _hosts_named(item: Action | Check) -> Iterator[str]:
     """The names of hosts and groups in an action or a check."""
-    for selection in selections(said):
+    for selection in selections(item):
         for one in selection:
             match one:
                 case Named(name) | PeerOf(name):

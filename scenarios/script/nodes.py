@@ -29,12 +29,12 @@ class NodeReading(YamlReader):
 
     # Mappings and lists.
 
-    def _known(self, node: Node, place: str, known: Collection[str], expected: str = "") -> Entries:
+    def _known(self, node: Node, location: str, known: Collection[str], expected: str = "") -> Entries:
         """The entries of a mapping whose keys are in `known`. Other keys are mistakes."""
-        entries = self._entries(node, place, expected or f"a mapping of some of {', '.join(known)}")
+        entries = self._entries(node, location, expected or f"a mapping of some of {', '.join(known)}")
         for name in [name for name in entries if name not in known]:
             line, _ = entries.pop(name)
-            self.add_mistake(line, f"{place}.{plain(name)}", "is not known", self._did_you_mean(name, known))
+            self.add_mistake(line, f"{location}.{plain(name)}", "is not known", self._did_you_mean(name, known))
         return entries
 
     def _did_you_mean(self, name: str, known: Collection[str]) -> str:
@@ -42,27 +42,27 @@ class NodeReading(YamlReader):
         near = get_close_matches(name[:64], known, 1, 0.5) if self._suggestions >= 0 else []
         return f"{DID_YOU_MEAN} {near[0]}?" if near else f"one of {', '.join(sorted(known))}"
 
-    def _items(self, node: Node, place: str, most: int) -> Iterator[Node]:
+    def _items(self, node: Node, location: str, most: int) -> Iterator[Node]:
         if not isinstance(node, SequenceNode):
-            self.add_mistake(line_of(node), place, f"is {shape(node)}", "a list: one `- …` a line")
+            self.add_mistake(line_of(node), location, f"is {shape(node)}", "a list: one `- …` a line")
             return
         if len(node.value) > most:
-            self.add_mistake(line_of(node), place, f"has {len(node.value)} entries", f"at most {most}")
+            self.add_mistake(line_of(node), location, f"has {len(node.value)} entries", f"at most {most}")
             return
         yield from node.value
 
     # Values.
 
-    def _values(self, node: Node, place: str, kind: Kind) -> tuple[Any, ...]:
+    def _values(self, node: Node, location: str, kind: Kind) -> tuple[Any, ...]:
         """The values in a list, or the value of a single scalar."""
-        nodes = list(self._items(node, place, MAX_LIST)) if isinstance(node, SequenceNode) else [node]
-        return tuple(value for one in nodes for value in self._read(one, place, kind))
+        nodes = list(self._items(node, location, MAX_LIST)) if isinstance(node, SequenceNode) else [node]
+        return tuple(value for one in nodes for value in self._read(one, location, kind))
 
-    def _read(self, node: Node, place: str, kind: Kind) -> Iterator[Any]:
+    def _read(self, node: Node, location: str, kind: Kind) -> Iterator[Any]:
         """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
         if kind.prose and isinstance(node, ScalarNode):
-            return self._value(node, place, kind.expected, lambda text: kind.read(node.value))
-        return self._value(node, place, kind.expected, lambda text: kind.read(text or ""))
+            return self._value(node, location, kind.expected, lambda text: kind.read(node.value))
+        return self._value(node, location, kind.expected, lambda text: kind.read(text or ""))
 
     def _one(self, entries: Entries, key: str, kind: Kind, default: object) -> object:
         if key not in entries:
@@ -72,37 +72,39 @@ class NodeReading(YamlReader):
     def _seconds(self, entries: Entries, key: str, default: float) -> Seconds:
         return Seconds(float(str(self._one(entries, key, DURATION, default))))
 
-    def _spec(self, spec: Spec, node: Node, place: str) -> Iterator[Any]:
+    def _spec(self, spec: Spec, node: Node, location: str) -> Iterator[Any]:
         """Yields the value of a field. If it is wrong, the mistake is noted and nothing is yielded."""
         before = len(self.mistakes)
         if spec.sides:
-            made: Any = tuple(self._values(side, place, spec.kind) for side in self._items(node, place, MAX_LIST))
+            made: Any = tuple(self._values(side, location, spec.kind) for side in self._items(node, location, MAX_LIST))
         elif spec.kind.many:
-            made = self._values(node, place, spec.kind)
+            made = self._values(node, location, spec.kind)
         else:
-            yield from self._read(node, place, spec.kind)
+            yield from self._read(node, location, spec.kind)
             return
         if len(self.mistakes) == before:
             yield made
 
-    def _build(self, of: Callable[..., Any], table: tuple[Spec, ...], node: Node, place: str, line: int) -> Any | None:
+    def _build(
+        self, of: Callable[..., Any], table: tuple[Spec, ...], node: Node, location: str, line: int
+    ) -> Any | None:
         """Build a verb, a check or a group from a mapping of its fields, or from the value of its first field alone. If
         something is wrong, the mistake is noted and None is returned."""
         before = len(self.mistakes)
         arguments: dict[str, Any] = {}
         if isinstance(node, MappingNode):
-            entries = self._known(node, place, [spec.key for spec in table])
+            entries = self._known(node, location, [spec.key for spec in table])
             for spec in table:
                 if spec.key in entries:
-                    said = self._spec(spec, entries[spec.key][1], f"{place}.{spec.key}")
-                    arguments.update((spec.field, value) for value in said)
+                    parsed = self._spec(spec, entries[spec.key][1], f"{location}.{spec.key}")
+                    arguments.update((spec.field, value) for value in parsed)
         elif not (isinstance(node, ScalarNode) and node.value in ("", "~", "null")):
             if not table:
-                self.add_mistake(line_of(node), place, f"has {shape(node)} after it", "nothing")
-            arguments.update((spec.field, value) for spec in table[:1] for value in self._spec(spec, node, place))
+                self.add_mistake(line_of(node), location, f"has {shape(node)} after it", "nothing")
+            arguments.update((spec.field, value) for spec in table[:1] for value in self._spec(spec, node, location))
         missing = [spec for spec in table if spec.required and spec.field not in arguments]
         if missing and len(self.mistakes) == before:
             spec = missing[0]
-            self.add_mistake(line, place, f"does not say {spec.key}", spec.kind.expected)
+            self.add_mistake(line, location, f"does not say {spec.key}", spec.kind.expected)
         self.read = arguments
         return of(**arguments) if len(self.mistakes) == before else None

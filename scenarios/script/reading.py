@@ -65,8 +65,8 @@ class Reading(NodeReading):
             str(self._one(entries, "about", TEXT, "")),
             int(str(self._one(entries, "nodes", SIZE, NODES))),
             groups,
-            {mesh: said for mesh, (_, said) in meshes.items()},
-            {group: said for group, (_, said) in bridges.items()},
+            {mesh: value for mesh, (_, value) in meshes.items()},
+            {group: value for group, (_, value) in bridges.items()},
             self._settings(entries.get("settings")),
             self._timeline(entries.get("timeline")),
             self._expect(entries.get("expect")),
@@ -101,53 +101,55 @@ class Reading(NodeReading):
             self.add_mistake(entry[0], "hosts", f"has {len(entries)} groups", f"at most {MAX_GROUPS}")
             return ()
         for name, (line, node) in entries.items():
-            place = f"hosts.{plain(name)}"
-            for label in self._label(name, line, place):
+            location = f"hosts.{plain(name)}"
+            for label in self._label(name, line, location):
                 made = partial(Group, label, line=line)
                 # If a group has a mistake, go on with its name and with everything else that could be read.
-                group = self._build(made, GROUP, node, place, line)
+                group = self._build(made, GROUP, node, location, line)
                 groups.append(group or made(**{"count": REST, **self.read}))
         if not groups and not self.mistakes:
             self.add_mistake(entry[0], "hosts", "has no group", "at least one")
         return tuple(groups)
 
-    def _label(self, name: str, line: int, place: str) -> Iterator[str]:
+    def _label(self, name: str, line: int, location: str) -> Iterator[str]:
         try:
             yield str(LABEL.read(name))
         except ValueError as error:
-            self.add_mistake(line, place, str(error), LABEL.expected)
+            self.add_mistake(line, location, str(error), LABEL.expected)
 
     def _group_makes_sense(self, group: Group) -> None:
-        line, place = group.line, f"hosts.{group.name}"
+        line, location = group.line, f"hosts.{group.name}"
         if group.nat and group.role == "peer":
-            self.add_mistake(line, place, "is a peer behind a NAT", "role: client, because others cannot connect to it")
+            self.add_mistake(
+                line, location, "is a peer behind a NAT", "role: client, because others cannot connect to it"
+            )
         if group.firewall and group.role == "peer":
             self.add_mistake(
-                line, place, "is a peer behind a firewall", "role: client, because others cannot connect to it"
+                line, location, "is a peer behind a firewall", "role: client, because others cannot connect to it"
             )
         if not group.nat and (group.ports != "kept" or group.lan != "own"):
-            self.add_mistake(line, place, "describes its NAT but has none", "nat: yes")
+            self.add_mistake(line, location, "describes its NAT but has none", "nat: yes")
         if group.nat and group.families == "ipv6":
-            self.add_mistake(line, place, "is behind a NAT and has no IPv4", "families: ipv4")
+            self.add_mistake(line, location, "is behind a NAT and has no IPv4", "families: ipv4")
         if group.count == 0:
-            self.add_mistake(line, place, "has no hosts", "a count of at least 1")
+            self.add_mistake(line, location, "has no hosts", "a count of at least 1")
 
     def _lists(
-        self, entry: tuple[int, Node] | None, place: str, what: str, most: int
+        self, entry: tuple[int, Node] | None, location: str, what: str, most: int
     ) -> dict[str, tuple[int, tuple[str, ...]]]:
         """Names, each with its line and its list of names."""
         found: dict[str, tuple[int, tuple[str, ...]]] = {}
         if entry is None:
             return found
-        entries = self._entries(entry[1], place, f"a mapping: {what}, then a list of names")
-        if place == "meshes" and isinstance(entry[1], MappingNode) and not entry[1].value:
-            self.add_mistake(entry[0], place, "has no mesh", "at least one, or nothing of `meshes`")
+        entries = self._entries(entry[1], location, f"a mapping: {what}, then a list of names")
+        if location == "meshes" and isinstance(entry[1], MappingNode) and not entry[1].value:
+            self.add_mistake(entry[0], location, "has no mesh", "at least one, or nothing of `meshes`")
         if len(entries) > most:
-            self.add_mistake(entry[0], place, f"has {len(entries)} entries", f"at most {most}")
+            self.add_mistake(entry[0], location, f"has {len(entries)} entries", f"at most {most}")
             return found
         for name, (line, node) in entries.items():
-            for label in self._label(name, line, f"{place}.{plain(name)}"):
-                found[label] = (line, self._values(node, f"{place}.{label}", LABEL))
+            for label in self._label(name, line, f"{location}.{plain(name)}"):
+                found[label] = (line, self._values(node, f"{location}.{label}", LABEL))
         return found
 
     def _settings(self, entry: tuple[int, Node] | None) -> dict[str, Seconds]:
@@ -170,21 +172,21 @@ class Reading(NodeReading):
         found = [(verb, *entries[verb]) for verb in VERBS if verb in entries]
         verb, action = "", None
         if len(found) == 1:
-            ((verb, at, said_node),) = found
-            action = self._build(VERBS[verb], specs(VERBS[verb]), said_node, verb, at)
+            ((verb, at, value_node),) = found
+            action = self._build(VERBS[verb], specs(VERBS[verb]), value_node, verb, at)
         elif found or len(self.mistakes) == before:
-            said = " and ".join(verb for verb, _, _ in found) if found else "no verb"
-            self.add_mistake(line, "timeline", f"has {said} in one entry", f"one of {', '.join(VERBS)}")
+            summary = " and ".join(verb for verb, _, _ in found) if found else "no verb"
+            self.add_mistake(line, "timeline", f"has {summary} in one entry", f"one of {', '.join(VERBS)}")
         after = self._check(entries["after"], "after") if "after" in entries else None
         when = self._seconds(entries, "at", 0.0) if "at" in entries else None
         wait = self._seconds(entries, "wait", 0.0)
         if when is not None and ("after" in entries or "wait" in entries):
-            place = verb or "timeline"
-            self.add_mistake(line, place, "has `at` and `after` or `wait`", "a time, or something that it waits for")
+            location = verb or "timeline"
+            self.add_mistake(line, location, "has `at` and `after` or `wait`", "a time, or something that it waits for")
         label = str(self._one(entries, "as", LABEL, ""))
         if label in self._named:
-            said = f"is used twice, first in line {self._named[label]}"
-            self.add_mistake(entries["as"][0], f"as {label}", said, "another name for each event")
+            message = f"is used twice, first in line {self._named[label]}"
+            self.add_mistake(entries["as"][0], f"as {label}", message, "another name for each event")
         elif label:
             self._named[label] = entries["as"][0]
         if action is None:
@@ -193,23 +195,23 @@ class Reading(NodeReading):
         else:
             yield Event(line, action, label or verb, when, after, wait)
 
-    def _check(self, entry: tuple[int, Node], place: str, about: Mapping[str, str] | None = None) -> Check | None:
+    def _check(self, entry: tuple[int, Node], location: str, about: Mapping[str, str] | None = None) -> Check | None:
         """Read a check: a word, or a mapping with one check and possibly the keys in `about`."""
         line, node = entry
         if isinstance(node, ScalarNode):
             if node.value not in CHECKS:
                 self.add_mistake(
-                    line, place, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS)
+                    line, location, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS)
                 )
                 return None
             return self._build(CHECKS[node.value], specs(CHECKS[node.value]), ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
-        entries = self._known(node, place, [*(about or ()), *CHECKS], "a check, or a mapping with one")
+        entries = self._known(node, location, [*(about or ()), *CHECKS], "a check, or a mapping with one")
         found = [check for check in CHECKS if check in entries]
         if len(found) != 1:
             if found or len(self.mistakes) == before:
-                said = " and ".join(found) if found else "no check"
-                self.add_mistake(line, place, f"has {said} in one entry", f"one of {', '.join(CHECKS)}")
+                summary = " and ".join(found) if found else "no check"
+                self.add_mistake(line, location, f"has {summary} in one entry", f"one of {', '.join(CHECKS)}")
             return None
         (word,) = found
         return self._build(CHECKS[word], specs(CHECKS[word]), entries[word][1], word, entries[word][0])
@@ -246,7 +248,7 @@ def _text(node: Node) -> str:
             return ", ".join(_text(one) for one in node.value[:MAX_LIST])
         case _:
             parts = ((_text(key), _text(one)) for key, one in node.value[:MAX_LIST])
-            return ", ".join(f"{key} {said}".strip() for key, said in parts)
+            return ", ".join(f"{key} {value}".strip() for key, value in parts)
 
 
 def parse(text: str, source: str) -> Script:

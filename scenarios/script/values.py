@@ -87,10 +87,10 @@ def offset(text: str) -> Offset:
 
 def share(text: str) -> Share:
     """For example `5 %`."""
-    said = notation.ordinary(text)
-    digits = said.removesuffix("%").rstrip()
-    if not said.endswith("%") or _NUMBER.fullmatch(digits) is None:
-        meant = f" (did you mean {said} %?)" if _NUMBER.fullmatch(said) else ""
+    normalized = notation.ordinary(text)
+    digits = normalized.removesuffix("%").rstrip()
+    if not normalized.endswith("%") or _NUMBER.fullmatch(digits) is None:
+        meant = f" (did you mean {normalized} %?)" if _NUMBER.fullmatch(normalized) else ""
         raise ValueError(f"{shown(text)} is no percentage{meant}")
     if float(digits) > 100:
         raise ValueError(f"{shown(text)} is more than all")
@@ -127,8 +127,8 @@ def name(text: str) -> str:
 
 def nearest_name(text: str) -> str:
     """The default name of a scenario, made from the name of its file."""
-    letters = re.sub("[^a-z0-9]+", "-", text.lower()).strip("-")
-    return name((letters if letters[:1].isalpha() else f"script-{letters}")[:40].rstrip("-"))
+    slug = re.sub("[^a-z0-9]+", "-", text.lower()).strip("-")
+    return name((slug if slug[:1].isalpha() else f"script-{slug}")[:40].rstrip("-"))
 
 
 def prefix(text: str) -> IPv6Network:

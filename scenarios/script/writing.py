@@ -29,77 +29,77 @@ _LATENCIES = (KINDS[Seconds], KINDS[Offset])
 
 def write(script: Script, comment: Iterable[str] = ()) -> str:
     """The script as YAML text, after a comment with these lines."""
-    said: dict[str, Any] = {"name": script.name, "about": script.about, "nodes": script.nodes}
-    said["hosts"] = {group.name: _group(group) for group in script.hosts}
-    said["meshes"] = {mesh: list(groups) for mesh, groups in script.meshes.items()}
+    mapping: dict[str, Any] = {"name": script.name, "about": script.about, "nodes": script.nodes}
+    mapping["hosts"] = {group.name: _group(group) for group in script.hosts}
+    mapping["meshes"] = {mesh: list(groups) for mesh, groups in script.meshes.items()}
     if script.bridges:
-        said["bridges"] = {group: list(meshes) for group, meshes in script.bridges.items()}
+        mapping["bridges"] = {group: list(meshes) for group, meshes in script.bridges.items()}
     if script.settings:
-        said["settings"] = {key: duration(value) for key, value in script.settings.items()}
+        mapping["settings"] = {key: duration(value) for key, value in script.settings.items()}
     if script.timeline:
-        said["timeline"] = [_event(event) for event in script.timeline]
+        mapping["timeline"] = [_event(event) for event in script.timeline]
     if script.expect:
-        said["expect"] = {
+        mapping["expect"] = {
             when.value: [_expectation(one) for one in script.expect if one.when is when]
             for when in When
             if any(one.when is when for one in script.expect)
         }
     if script.lasts != LASTS:
-        said["lasts"] = duration(script.lasts)
-    text = yaml.safe_dump(said, sort_keys=False, default_flow_style=None, width=WIDTH, allow_unicode=True)
+        mapping["lasts"] = duration(script.lasts)
+    text = yaml.safe_dump(mapping, sort_keys=False, default_flow_style=None, width=WIDTH, allow_unicode=True)
     return "".join(f"# {line}\n" for line in comment) + text
 
 
 def _group(group: Group) -> dict[str, Any]:
-    said: dict[str, Any] = {}
+    mapping: dict[str, Any] = {}
     for spec in GROUP:
         value = getattr(group, spec.field)
         if spec.key == "count":
-            said["count"] = _percentage(value) if isinstance(value, float) else value
+            mapping["count"] = _percentage(value) if isinstance(value, float) else value
         elif value != spec.default:
-            said[spec.key] = _value(spec, value)
-    return said
+            mapping[spec.key] = _value(spec, value)
+    return mapping
 
 
 def _event(event: Event) -> dict[str, Any]:
     verb = a.WORDS[type(event.action)]
-    said: dict[str, Any] = {}
+    mapping: dict[str, Any] = {}
     if event.at is not None:
-        said["at"] = duration(event.at)
+        mapping["at"] = duration(event.at)
     if event.after is not None:
-        said["after"] = _checked(event.after)
+        mapping["after"] = _checked(event.after)
     if event.wait:
-        said["wait"] = duration(event.wait)
-    said[verb] = _fields(event.action)
+        mapping["wait"] = duration(event.wait)
+    mapping[verb] = _fields(event.action)
     if event.name != verb:
-        said["as"] = event.name
-    return said
+        mapping["as"] = event.name
+    return mapping
 
 
 def _expectation(one: Expectation) -> Any:
     if one.when is not When.EVENTUALLY:
         return _checked(one.check)
-    said = {e.WORDS[type(one.check)]: _fields(one.check), "within": duration(one.within)}
-    return {**said, "after": one.after} if one.after else said
+    mapping = {e.WORDS[type(one.check)]: _fields(one.check), "within": duration(one.within)}
+    return {**mapping, "after": one.after} if one.after else mapping
 
 
 def _checked(check: e.Check) -> Any:
-    word, said = e.WORDS[type(check)], _fields(check)
-    return word if said is None else {word: said}
+    word, mapping = e.WORDS[type(check)], _fields(check)
+    return word if mapping is None else {word: mapping}
 
 
-def _fields(said: a.Action | e.Check) -> Any:
+def _fields(item: a.Action | e.Check) -> Any:
     """The fields of a verb or a check that differ from their defaults. If only the first one does, its value alone."""
-    table = specs(type(said))
-    values = {spec.key: _value(spec, getattr(said, spec.field)) for spec in table if _differs(said, spec)}
+    table = specs(type(item))
+    values = {spec.key: _value(spec, getattr(item, spec.field)) for spec in table if _differs(item, spec)}
     first = table[0].key if table else ""
     if not values:
         return None
     return values[first] if set(values) == {first} else values
 
 
-def _differs(said: object, spec: Spec) -> bool:
-    return spec.required or getattr(said, spec.field) != spec.default
+def _differs(item: object, spec: Spec) -> bool:
+    return spec.required or getattr(item, spec.field) != spec.default
 
 
 def _value(spec: Spec, value: Any) -> Any:
@@ -165,11 +165,11 @@ def selector(one: Selector) -> str:
             return f"bridge between {mesh} and {other}"
 
 
-def selections(said: a.Action | e.Check) -> list[Selection]:
+def selections(item: a.Action | e.Check) -> list[Selection]:
     """All selections in a verb or a check."""
     found: list[Selection] = []
-    for spec in specs(type(said)):
-        value = getattr(said, spec.field)
+    for spec in specs(type(item)):
+        value = getattr(item, spec.field)
         if spec.sides:
             found += value
         elif spec.hosts:
@@ -177,10 +177,10 @@ def selections(said: a.Action | e.Check) -> list[Selection]:
     return found
 
 
-def meshes(said: a.Action | e.Check) -> set[str]:
+def meshes(item: a.Action | e.Check) -> set[str]:
     """The names of all meshes in a verb or a check."""
-    named = {getattr(said, spec.field) for spec in specs(type(said)) if spec.kind is KINDS[MeshName]}
-    for selection in selections(said):
+    named = {getattr(item, spec.field) for spec in specs(type(item)) if spec.kind is KINDS[MeshName]}
+    for selection in selections(item):
         for one in selection:
-            named.update(str(getattr(one, item.name)) for item in fields(one) if item.name in ("mesh", "one", "other"))
+            named.update(str(getattr(one, each.name)) for each in fields(one) if each.name in ("mesh", "one", "other"))
     return named - {""}

@@ -25,15 +25,15 @@ def only(script: Script, kinds: Collection[str], lines: Collection[int] = ()) ->
     return replace(script, expect=tuple(one for one in expect if not lines or one.line in lines))
 
 
-def without_events(script: Script, places: Collection[int]) -> Script | None:
+def without_events(script: Script, indexes: Collection[int]) -> Script | None:
     """The script without these events, and without everything that refers to them. None if this removes all
     expectations."""
-    gone = {event.name for place, event in enumerate(script.timeline) if place in places}
+    gone = {event.name for index, event in enumerate(script.timeline) if index in indexes}
     left: list[Event] = []
     before = saved = 0.0
-    for place, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
+    for index, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
         names = _named_events(event.action) | (_named_events(event.after) if event.after is not None else set())
-        if place in places or names & gone:
+        if index in indexes or names & gone:
             gone.add(event.name)
             saved += begins - before
         else:
@@ -56,9 +56,9 @@ def without_group(script: Script, name: str) -> Script | None:
     if not hosts or nodes < SMALLEST:
         return None
     named = {mesh: tuple(one for one in groups if one != name) for mesh, groups in script.meshes.items()}
-    bridges = {group: said for group, said in script.bridges.items() if group != name}
+    bridges = {group: meshes for group, meshes in script.bridges.items() if group != name}
     smaller = replace(script, nodes=nodes, hosts=hosts, meshes=named, bridges=bridges)
-    return _without_words(script, smaller, lambda said: name in _named_groups(said))
+    return _without_words(script, smaller, lambda item: name in _named_groups(item))
 
 
 def without_mesh(script: Script, name: str) -> Script | None:
@@ -68,15 +68,15 @@ def without_mesh(script: Script, name: str) -> Script | None:
     if not named:
         return None
     bridges = {}
-    for group, said in script.bridges.items():
-        rest = tuple(mesh for mesh in said if mesh != name)
-        if len(rest) > 1:
-            bridges[group] = rest
-        elif rest:
-            named[rest[0]] = (*named[rest[0]], group)
+    for group, bridged in script.bridges.items():
+        remaining = tuple(mesh for mesh in bridged if mesh != name)
+        if len(remaining) > 1:
+            bridges[group] = remaining
+        elif remaining:
+            named[remaining[0]] = (*named[remaining[0]], group)
     smaller = replace(script, meshes=named, bridges=bridges)
     homeless = [group.name for group in script.hosts if not _is_somewhere(smaller, group)]
-    found: Script | None = _without_words(script, smaller, lambda said: name in meshes(said))
+    found: Script | None = _without_words(script, smaller, lambda item: name in meshes(item))
     for group in homeless:
         found = without_group(found, group) if found is not None else None
     return found
@@ -89,12 +89,12 @@ def _is_somewhere(script: Script, group: Group) -> bool:
 def _without_words(before: Script, script: Script, meant: Callable[[a.Action | e.Check], bool]) -> Script | None:
     """The script without the events and expectations for which `meant` is true."""
     expect = tuple(one for one in script.expect if not meant(one.check))
-    places = {
-        place
-        for place, event in enumerate(script.timeline)
+    indexes = {
+        index
+        for index, event in enumerate(script.timeline)
         if meant(event.action) or (event.after is not None and meant(event.after))
     }
-    found = without_events(replace(script, expect=expect), places) if expect or not before.expect else None
+    found = without_events(replace(script, expect=expect), indexes) if expect or not before.expect else None
     return _unless_empty(before, found) if found is not None else None
 
 
@@ -102,14 +102,14 @@ def _unless_empty(before: Script, after: Script) -> Script | None:
     return after if after.expect or not before.expect else None
 
 
-def _named_events(said: a.Action | e.Check) -> set[str]:
-    named = {one.event for selection in selections(said) for one in selection if isinstance(one, Of)}
-    return named | ({said.event} - {""} if isinstance(said, e.KnownByAll) else set())
+def _named_events(item: a.Action | e.Check) -> set[str]:
+    named = {one.event for selection in selections(item) for one in selection if isinstance(one, Of)}
+    return named | ({item.event} - {""} if isinstance(item, e.KnownByAll) else set())
 
 
-def _named_groups(said: a.Action | e.Check) -> set[str]:
+def _named_groups(item: a.Action | e.Check) -> set[str]:
     found: set[str] = set()
-    for selection in selections(said):
+    for selection in selections(item):
         for one in selection:
             match one:
                 case Named(name) | PeerOf(name):
@@ -150,11 +150,11 @@ def _left_alone(script: Script) -> Counter[tuple[object, ...]]:
     actions = [event.action for event in script.timeline]
     return Counter(
         (type(fault), getattr(fault, "hosts", EVERYONE), getattr(fault, "jump", 0.0))
-        for place, fault in enumerate(actions)
+        for index, fault in enumerate(actions)
         if isinstance(fault, _LASTING)
         and not getattr(fault, "lasts", 0.0)
         and not a.only_ends(fault)
-        and not any(_undoes(later, fault) and _may_share(later, fault) for later in actions[place + 1 :])
+        and not any(_undoes(later, fault) and _may_share(later, fault) for later in actions[index + 1 :])
     )
 
 

@@ -108,7 +108,7 @@ def soak(account: Account, bounds: Bounds, keep: Path | None, tell: Tell) -> Non
     Raises `LocalError` if the folder cannot be written.
     """
     end = time.monotonic() + bounds.minutes * 60
-    told = time.monotonic()
+    reported_at = time.monotonic()
     with process_pool(bounds.jobs) as pool:
         try:
             for seed, outcome in _outcomes(pool, account, bounds, end):
@@ -119,8 +119,8 @@ def soak(account: Account, bounds: Bounds, keep: Path | None, tell: Tell) -> Non
                         _keep(keep, seed, outcome, pool.submit(shrink_drawn, seed, bounds.tries).result())
                 if keep is not None:
                     save(account, keep)
-                if time.monotonic() > told + PROGRESS:
-                    told = time.monotonic()
+                if time.monotonic() > reported_at + PROGRESS:
+                    reported_at = time.monotonic()
                     tell(f"{account.hours:.1f} virtual hours, {account.scripts} scripts, {len(account.failed)} failed")
         finally:
             pool.shutdown(cancel_futures=True)
@@ -151,9 +151,9 @@ def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
 
 
 def save(account: Account, folder: Path) -> None:
-    said = {"form": FORM, "version": __version__, **asdict(account)}
-    said["deeds"] = said.pop("acts")
-    _write(folder / ACCOUNT, orjson.dumps(said, option=orjson.OPT_INDENT_2))
+    fields = {"form": FORM, "version": __version__, **asdict(account)}
+    fields["deeds"] = fields.pop("acts")
+    _write(folder / ACCOUNT, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
 
 def load(folder: Path, first: int) -> Account:
@@ -163,11 +163,11 @@ def load(folder: Path, first: int) -> Account:
     if not path.exists():
         return Account(first, first)
     try:
-        said: dict[str, Any] = orjson.loads(path.read_bytes())
-        if said.pop("form") != FORM:
+        fields: dict[str, Any] = orjson.loads(path.read_bytes())
+        if fields.pop("form") != FORM:
             raise ValueError("another form")
-        said.pop("version")
-        account = Account(acts=said.pop("deeds"), **said)
+        fields.pop("version")
+        account = Account(acts=fields.pop("deeds"), **fields)
         _check(account)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         hint = "name another folder, or remove the file"
@@ -180,7 +180,7 @@ def _check(account: Account) -> None:
     numbers = (account.first, account.following, account.scripts, account.unkept, *account.acts.values())
     if not all(isinstance(number, int) and number >= 0 for number in numbers) or not account.seconds >= 0:
         raise ValueError("a number is wrong")
-    if not all(isinstance(said, dict) for said in account.failed.values()):
+    if not all(isinstance(failure, dict) for failure in account.failed.values()):
         raise TypeError("a failure is no mapping")
 
 

@@ -118,7 +118,9 @@ class Internet:
     def settle(self) -> None:
         """Look up all addresses again, because a host or a NAT has a new one."""
         sites = self.sites.values()
-        self._places = {address: site for site in sites for address in site.addresses if _is_public(site, address)}
+        self._sites_by_address = {
+            address: site for site in sites for address in site.addresses if _is_public(site, address)
+        }
         self._nats = {site.nat.outside: site.nat for site in sites if site.nat is not None}
 
     def send(self, name: str, port: int, to: Endpoint) -> tuple[str, int, Endpoint] | None:
@@ -139,7 +141,7 @@ class Internet:
             nat.ask(source.port, to, now)
         if site.firewall is not None:
             site.firewall.ask(port, to, now)
-        other = self._places.get(to.host)
+        other = self._sites_by_address.get(to.host)
         return self._enter(site, to, source, now) if other is None else self._arrive(site, other, to.port, source)
 
     def answers(self, name: str, port: int, initiation: bytes, to: Endpoint) -> list[tuple[Endpoint, bytes]]:
@@ -225,9 +227,9 @@ class InternetUnderlay(LiteralUnderlay):
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         return tuple(Endpoint(address, port) for address in self._site.addresses)
 
-    def send_from_other_port(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
-        for place in places:
-            self._answers += self._internet.answers(self._site.name, KNOCKS_FROM, packet, place)
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
+        for endpoint in endpoints:
+            self._answers += self._internet.answers(self._site.name, KNOCKS_FROM, packet, endpoint)
 
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._internet)

@@ -174,7 +174,7 @@ class Network:
 
     def set_addresses(self, station: Station, addresses: Iterable[str]) -> None:
         """This host can be dialled at these addresses only."""
-        self._by_address = {place: one for place, one in self._by_address.items() if one is not station}
+        self._by_address = {address: one for address, one in self._by_address.items() if one is not station}
         self._by_address.update(dict.fromkeys(addresses, station))
 
     def share_key(self, station: Station, curve: bytes) -> None:
@@ -199,7 +199,9 @@ class Network:
         linked, starts = source.linked.get(curve, (None, 0))
         if linked is not None and linked.state is State.LISTENING and linked.starts == starts:
             return linked
-        dialled = [place for place in map(self._by_address.get, (one.host for one in endpoints)) if place is not None]
+        dialled = [
+            station for station in map(self._by_address.get, (one.host for one in endpoints)) if station is not None
+        ]
         able = [
             one for one in (*dialled, source.last_sender.get(curve), first) if one is not None and one.curve == curve
         ]
@@ -266,7 +268,7 @@ class Network:
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """These pairs of hosts have no address family in common."""
-        self.apart = frozenset(way for one, other in pairs for way in ((one, other), (other, one)))
+        self.apart = frozenset(direction for one, other in pairs for direction in ((one, other), (other, one)))
         self.blocked |= self.apart
 
     def heal(self) -> None:
@@ -301,8 +303,8 @@ class Network:
     def probe(self, source: Station, curve: bytes, endpoints: tuple[Endpoint, ...]) -> State:
         """The result of dialling a host. A host that cannot be reached in both directions seems to be off."""
         target = self.find(curve, endpoints, source)
-        places = [self._by_address.get(endpoint.host) for endpoint in endpoints]
-        if target is None or not any(place is not None and place.curve == curve for place in places):
+        stations = [self._by_address.get(endpoint.host) for endpoint in endpoints]
+        if target is None or not any(station is not None and station.curve == curve for station in stations):
             return State.OFF
         if self._cut_off(source, target) or self._cut_off(target, source):
             return State.OFF

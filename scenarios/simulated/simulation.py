@@ -95,8 +95,8 @@ class Host:
     def _console(self, keys: Keys) -> Actor:
         console = Console(self._runtime, self)
         self.console = console.address
-        own, said = node_key(keys.identity), self._settings
-        self.dashboard = Dashboard(own, self.called, self._runtime.now(), said.routes, said.keepalive)
+        own, settings = node_key(keys.identity), self._settings
+        self.dashboard = Dashboard(own, self.called, self._runtime.now(), settings.routes, settings.keepalive)
         return console
 
     def hear(self, message: Message) -> None:

@@ -222,7 +222,7 @@ class LiteralUnderlay:
     def traffic_descriptor(self) -> int | None:
         return None
 
-    def send_from_other_port(self, packet: bytes, places: tuple[Endpoint, ...]) -> None:
+    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         pass
 
     def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:

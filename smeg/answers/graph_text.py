@@ -110,7 +110,7 @@ def _dot_style(node: Node) -> str:
 
 def _printable(text: str) -> str:
     """The text as one line of printable characters, shortened if it is too long."""
-    line = "".join(letter if letter.isprintable() else "\ufffd" for letter in text)
+    line = "".join(character if character.isprintable() else "\ufffd" for character in text)
     return line if len(line) <= MAX_LABEL else f"{line[: MAX_LABEL - 1]}…"
 
 

@@ -114,8 +114,8 @@ class PathReport:
         keys = self._view.preshared
         key = keys.tunnels.get(member)
         if key is None or key.no_key_reason is not None:
-            lacks = key.no_key_reason if key is not None else keys.no_key_reason
-            return {"preshared_key": "none", **({"preshared_key_reason": lacks.value} if lacks is not None else {})}
+            reason = key.no_key_reason if key is not None else keys.no_key_reason
+            return {"preshared_key": "none", **({"preshared_key_reason": reason.value} if reason is not None else {})}
         age = {} if key.since is None else {"preshared_key_age": round(max(0.0, self._now - key.since))}
         return {"preshared_key": "used" if key.used else "agreed", **age}
 

@@ -10,8 +10,8 @@ MAX_NAMED = 3
 def first_few(names: Iterable[str]) -> str:
     """`a, b, c and 2 more`, in alphabetical order."""
     ordered = sorted(names)
-    rest = len(ordered) - MAX_NAMED
-    return ", ".join(ordered[:MAX_NAMED]) + (f" and {rest} more" if rest > 0 else "")
+    omitted = len(ordered) - MAX_NAMED
+    return ", ".join(ordered[:MAX_NAMED]) + (f" and {omitted} more" if omitted > 0 else "")
 
 
 def with_and(names: Sequence[str]) -> str:

@@ -133,10 +133,12 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
 
 def _show_convergence(answer: Mapping[str, Any]) -> None:
     heard, alive, agreeing = answer.get("heard"), answer.get("alive"), answer.get("agreeing")
-    rest = "" if answer.get("whole") is True else f"; {alive} members are alive, and the rest were not checked"
+    unchecked_note = (
+        "" if answer.get("whole") is True else f"; {alive} members are alive, and the rest were not checked"
+    )
     if answer.get("converged") is True:
-        report("done", f"all {heard} members that were checked are up to date{rest}")
+        report("done", f"all {heard} members that were checked are up to date{unchecked_note}")
         return
-    report("lacking", f"{agreeing} of {heard} members that were checked are up to date{rest}")
+    report("lacking", f"{agreeing} of {heard} members that were checked are up to date{unchecked_note}")
     for row in rows_of(answer, "lacking"):
         report("lacking", str(row.get("name")))

@@ -48,20 +48,20 @@ def modernised(words: Sequence[str]) -> list[str]:
     index = _command_index(words)
     if index is None or words[index] not in _KNOWN:
         return list(words)
-    command, before, rest = COMMANDS.get(words[index], words[index]), list(words[:index]), list(words[index + 1 :])
+    command, before, after = COMMANDS.get(words[index], words[index]), list(words[:index]), list(words[index + 1 :])
     gone, arguments = GONE.get(command, {}), ARGUMENTS.get(command, {})
     found: dict[str, str] = {}
     others: list[str] = []
-    while rest:
-        name, equals, value = rest.pop(0).partition("=")
+    while after:
+        name, equals, value = after.pop(0).partition("=")
         if name == "--":
-            others += [name, *rest]
+            others += [name, *after]
             break
         if name in gone:
             context = click.Context(click.Command(command), info_name=f"smeg-cli {command}")
             raise click.UsageError(f"{command} no longer has {name}: {gone[name]}", context)
-        if name in arguments and (equals or rest) and arguments[name] not in found:
-            found[arguments[name]] = value if equals else rest.pop(0)
+        if name in arguments and (equals or after) and arguments[name] not in found:
+            found[arguments[name]] = value if equals else after.pop(0)
         else:
             others.append(name + equals + value)
     order = list(dict.fromkeys(arguments.values()))

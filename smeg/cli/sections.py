@@ -28,8 +28,8 @@ class Sections(click.Group):
     def in_sections(self, names: Iterable[str]) -> list[tuple[str, list[str]]]:
         """The headings that have any of these commands, each with its commands."""
         known = [name for row in self.sections.values() for name in row]
-        rest = [name for name in names if name not in known]
-        headings = {**self.sections, "Other commands" if known else "Commands": rest}
+        unlisted = [name for name in names if name not in known]
+        headings = {**self.sections, "Other commands" if known else "Commands": unlisted}
         found = [(heading, [name for name in row if name in names]) for heading, row in headings.items()]
         return [(heading, row) for heading, row in found if row]
 

@@ -128,9 +128,9 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
     lines = [list(columns), *([cell or "-" for cell in row] for row in cells)]
     widths = [max(len(line[index]) for line in lines) for index in range(len(columns))]
     template = "  ".join(f"{{:{width}}}" for width in widths)
-    head, *rest = (template.format(*line).rstrip() for line in lines)
+    head, *body = (template.format(*line).rstrip() for line in lines)
     # A single write prints thousands of lines at once.
-    click.echo("\n".join([click.style(head, bold=True) if uses_colour() else head, *rest]))
+    click.echo("\n".join([click.style(head, bold=True) if uses_colour() else head, *body]))
 
 
 def show_fields(fields: Iterable[tuple[str, str]]) -> None:

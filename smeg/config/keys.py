@@ -78,8 +78,8 @@ class Key:
     @property
     def name(self) -> str:
         """The name in the file: `gossipPort` for the field `gossip_port`."""
-        first, *rest = self.field.split("_")
-        return first + "".join(map(str.capitalize, rest))
+        first, *others = self.field.split("_")
+        return first + "".join(map(str.capitalize, others))
 
     @property
     def may_be_none(self) -> bool:

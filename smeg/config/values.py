@@ -70,8 +70,8 @@ def host_and_port(text: str) -> PublicEndpoint:
         return PublicEndpoint(str(address(text)))
     found = _ENDPOINT.fullmatch(text)
     if found is None:
-        scheme, slashes, rest = text.partition("://")
-        suggestion = f" (write it without {scheme}://)" if slashes and rest else ""
+        scheme, slashes, after_scheme = text.partition("://")
+        suggestion = f" (write it without {scheme}://)" if slashes and after_scheme else ""
         raise ValueError(f"{shown(text)} is not an endpoint{suggestion}")
     port = found["port6"] or found["port"]
     if port is not None and not 1 <= int(port) <= 65535:

@@ -69,10 +69,10 @@ def _cause(line: str) -> Cause | None:
 def _unquoted(before: str, value: str) -> Cause | None:
     """Explain a value that needs quotes, or has them in the wrong places."""
     if _QUOTED.match(value):
-        rest = _QUOTED.sub("", value, count=1)
+        unquoted = _QUOTED.sub("", value, count=1)
         return (
             (f"{value[:60]} goes on after its closing quote", "one pair of quotes around the whole value")
-            if rest
+            if unquoted
             else None
         )
     if value[:1] in ('"', "'"):

@@ -82,10 +82,10 @@ def node_id(key: NodeKey) -> str:
 def ids_beginning(text: str) -> Callable[[NodeKey], bool]:
     """Make a test whether the id of a key begins with this text. With thousands of keys, no id has to be written out
     for it."""
-    digits = [_BASE32.find(letter) for letter in text.lower()]
+    digits = [_BASE32.find(character) for character in text.lower()]
     if not 0 < len(digits) <= NODE_ID or -1 in digits:
         return lambda key: False
-    beginning, rest = 0, 5 * (NODE_ID - len(digits))
+    beginning, missing_bits = 0, 5 * (NODE_ID - len(digits))
     for digit in digits:
         beginning = beginning << 5 | digit
-    return lambda key: int.from_bytes(key, "big") << _PADDING >> rest == beginning
+    return lambda key: int.from_bytes(key, "big") << _PADDING >> missing_bits == beginning

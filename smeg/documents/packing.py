@@ -33,7 +33,7 @@ def pack(documents: Iterable[bytes], mesh: str, known: tuple[bytes, ...] = ()) -
     """
     numbers = {value: b'"%c"' % number for number, value in enumerate(known[:MAX_KNOWN], 1)}
     fixed: list[bytes] = []
-    rest: list[bytes] = []
+    bodies: list[bytes] = []
 
     def placeholder(found: re.Match[bytes]) -> bytes:
         value = a2b_base64(found[1].translate(FROM_URL) + b"=")
@@ -44,9 +44,9 @@ def pack(documents: Iterable[bytes], mesh: str, known: tuple[bytes, ...] = ()) -
 
     for raw in documents:
         fixed.append(raw[:SIGNATURE_BYTES])
-        rest.append(_VALUE.sub(placeholder, raw[SIGNATURE_BYTES:]))
+        bodies.append(_VALUE.sub(placeholder, raw[SIGNATURE_BYTES:]))
     compressor = zlib.compressobj(6, zlib.DEFLATED, _WINDOW, 4, zlib.Z_DEFAULT_STRATEGY, _dictionary(mesh))
-    compressed = compressor.compress(_END.join(rest)) + compressor.flush()
+    compressed = compressor.compress(_END.join(bodies)) + compressor.flush()
     return len(compressed).to_bytes(2, "big") + compressed + b"".join(fixed)
 
 
@@ -55,9 +55,9 @@ def unpack(packed: bytes, mesh: str, known: tuple[bytes, ...] = ()) -> tuple[byt
     """Inverse of `pack`. The last results are remembered, because a new document is mostly needed several times in a
     row."""
     at = 2 + int.from_bytes(packed[:2], "big")
-    rest = zlib.decompressobj(_WINDOW, _dictionary(mesh)).decompress(packed[2:at]).split(_END)
+    bodies = zlib.decompressobj(_WINDOW, _dictionary(mesh)).decompress(packed[2:at]).split(_END)
     documents: list[bytes] = []
-    for body in rest:
+    for body in bodies:
         whole = [packed[at : at + SIGNATURE_BYTES]]
         at += SIGNATURE_BYTES
         text, *pieces = _PLACEHOLDER.split(body)

@@ -139,9 +139,9 @@ def _plain(description: str) -> str:
     if description.isascii():
         return description
     return "".join(
-        letter
-        for letter in legible(description)
-        if letter.isprintable() and (ucd_3_2_0.category(letter) != "Cn" or _OLD_EMOJI.match(letter))
+        character
+        for character in legible(description)
+        if character.isprintable() and (ucd_3_2_0.category(character) != "Cn" or _OLD_EMOJI.match(character))
     )
 
 

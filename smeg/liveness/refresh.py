@@ -259,11 +259,11 @@ class Refresh:
         for at, bits in self._answers.items():
             if at >= oldest:
                 answered |= bits | self._excused[at]
-        if self._lacks_their_list(oldest, answered & self._expected):
+        if self._majority_uses_unknown_list(oldest, answered & self._expected):
             return []
         return [key for key in self.keys(self._expected & ~answered) if key != self._own]
 
-    def _lacks_their_list(self, oldest: int, answered: int) -> bool:
+    def _majority_uses_unknown_list(self, oldest: int, answered: int) -> bool:
         """Whether most others use a list that this node does not know, so that it cannot judge them."""
         few = 2 * answered.bit_count() < len(self._members) or not any(
             epoch >= oldest for epoch in self._with_known_list

@@ -103,8 +103,8 @@ def read_opening(opening: bytes) -> tuple[int, bytes]:
     """The code's number and the SPAKE2 message in a joiner's first message. Raises `RemoteError`."""
     if len(opening) != OPENING_BYTES or not opening.startswith(HELLO):
         raise RemoteError("malformed", "this is not a request for a token")
-    rest = opening[len(HELLO) :]
-    return int.from_bytes(rest[:NUMBER_BYTES], "big"), rest[NUMBER_BYTES:]
+    payload = opening[len(HELLO) :]
+    return int.from_bytes(payload[:NUMBER_BYTES], "big"), payload[NUMBER_BYTES:]
 
 
 def _finish(side: SPAKE2_A | SPAKE2_B, message: bytes) -> bytes:

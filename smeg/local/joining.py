@@ -305,4 +305,4 @@ def _readable(raw: bytes) -> str:
     """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
     long."""
     text = raw.decode("utf-8", "replace")[:500]
-    return "".join(letter if letter.isprintable() else "\N{REPLACEMENT CHARACTER}" for letter in text)
+    return "".join(character if character.isprintable() else "\N{REPLACEMENT CHARACTER}" for character in text)

@@ -81,10 +81,10 @@ def revised(card: NodeProfile, command: str, arguments: Mapping[str, Any]) -> No
 
 def _without(card: NodeProfile, name: str, protocol: object) -> NodeProfile:
     gone = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
-    rest = tuple(service for service in card.services if service.name_and_protocol not in gone)
-    if rest == card.services:
+    kept = tuple(service for service in card.services if service.name_and_protocol not in gone)
+    if kept == card.services:
         known = ", ".join("/".join(service.name_and_protocol) for service in card.services) or "none"
         raise LocalError(
             "unknown-service", f"this node does not announce a service {name[:40]!r}", f"this node announces {known}"
         )
-    return replace(card, services=rest)
+    return replace(card, services=kept)

@@ -31,12 +31,12 @@ NOBODY: frozenset[bytes] = frozenset()
 def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
     """The body of the annex that evicts the devices with these WireGuard keys. There may be at most `MAX_EVICTED`."""
     keys = sorted(devices)
-    said = {
+    fields = {
         "admin": base64(admin.document.raw),
         "devices": [base64(key) for key in keys],
         "signature": base64(sign(seed, _signed(mesh, keys))),
     }
-    return orjson.dumps(said)
+    return orjson.dumps(fields)
 
 
 def evicted(
@@ -45,26 +45,26 @@ def evicted(
     """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
     found = [
         keys
-        for node, said in annexes.items()
-        if LABEL in said and node in members and said[LABEL].body
-        for keys, expires in (read_evictions(mesh, said[LABEL].body),)
+        for node, by_label in annexes.items()
+        if LABEL in by_label and node in members and by_label[LABEL].body
+        for keys, expires in (read_evictions(mesh, by_label[LABEL].body),)
         if expires > wall
     ]
     return NOBODY.union(*found) if found else NOBODY
 
 
 @lru_cache(maxsize=1024)
-def read_evictions(mesh: str, said: bytes) -> tuple[frozenset[bytes], int]:
+def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
     """The devices that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
     valid."""
     try:
-        return _read(mesh, said)
+        return _read(mesh, body)
     except (ValueError, RemoteError):
         return NOBODY, 0
 
 
-def _read(mesh: str, said: bytes) -> tuple[frozenset[bytes], int]:
-    match orjson.loads(said):
+def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
+    match orjson.loads(body):
         case {"admin": str(admin), "devices": list(devices), "signature": str(signature)} if 0 < len(
             devices
         ) <= MAX_EVICTED and all(isinstance(each, str) for each in devices):

@@ -66,10 +66,10 @@ def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
 
 
 @lru_cache(maxsize=1 << 12)
-def links(mesh: str, place: int) -> tuple[int, ...]:
-    """The costs of the links between a place in a mesh and each part of the mesh."""
+def links(mesh: str, position: int) -> tuple[int, ...]:
+    """The costs of the links between a position in a mesh and each part of the mesh."""
     name = mesh.encode()
-    drawn = (_variate(name, bytes([min(place, part), max(place, part)])) for part in range(PARTS))
+    drawn = (_variate(name, bytes([min(position, part), max(position, part)])) for part in range(PARTS))
     return tuple(round((log(variate) + _ABOVE_ZERO) * _UNIT) for variate in drawn)
 
 

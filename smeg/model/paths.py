@@ -197,7 +197,7 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
     """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix."""
     for path in advertisement.paths:
         where = memberships(path, into)
-        if any(allowed(*place) is None for place in where):
+        if any(allowed(*membership) is None for membership in where):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
         granted = allowed(*where[0]) if not advertisement.overlay else None
         if granted is not None and not may_advertise(granted, advertisement.prefix):

@@ -16,6 +16,6 @@ def body(at: int) -> bytes:
     return str(at).encode() if at else b""
 
 
-def restored_at(said: bytes) -> int:
+def restored_at(raw: bytes) -> int:
     """The inverse of `body`. 0 if it cannot be read."""
-    return int(said) if said.isdigit() and len(said) < 16 else 0
+    return int(raw) if raw.isdigit() and len(raw) < 16 else 0

@@ -26,24 +26,24 @@ class SharedHere:
                 network, also_as = read_network(text), str(asked.get("range") or "")
             case _:
                 raise LocalError("bad-argument", "the request names no network", "use `smeg-cli share`")
-        rest = self._without(network)
-        if len(rest.ipv4) + len(rest.ipv6) >= MOST:
+        others = self._without(network)
+        if len(others.ipv4) + len(others.ipv6) >= MOST:
             hint = "end one with `smeg-cli unshare`, or share a wider network"
             raise LocalError("too-many-shares", f"a node can share at most {MOST} networks", hint)
         check(network, site)
         chosen = _read_range(also_as, network) if also_as else 0
         if isinstance(network, IPv6Network):
-            return replace(rest, ipv6={**rest.ipv6, network: translated})
-        return replace(rest, ipv4=(*rest.ipv4, Share(network, site, chosen, translated)))
+            return replace(others, ipv6={**others.ipv6, network: translated})
+        return replace(others, ipv4=(*others.ipv4, Share(network, site, chosen, translated)))
 
     def unshared(self, asked: Mapping[str, object]) -> SharedHere:
         """Without a network. Raises `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(str(asked.get("network", "")))
-        rest = self._without(network)
-        if rest == self:
+        others = self._without(network)
+        if others == self:
             known = ", ".join(map(str, [*(each.network for each in self.ipv4), *self.ipv6])) or "none"
             raise LocalError("not-shared", f"this node does not share {network}", f"it shares: {known}")
-        return rest
+        return others
 
     def _without(self, network: IPv4Network | IPv6Network) -> SharedHere:
         return replace(

@@ -127,13 +127,13 @@ def revised(
     `LocalError`."""
     name = str(arguments.get("name", ""))
     if command == "delete-static":
-        rest = tuple(client for client in clients if client.name != name)
-        if rest == clients:
+        others = tuple(client for client in clients if client.name != name)
+        if others == clients:
             known = ", ".join(client.name for client in clients) or "none"
             message = f"this node has no device called {name[:40]!r}"
             hint = f"devices of this node: {known}; an admin can evict those of other peers"
             raise LocalError("unknown-static", message, hint)
-        return rest
+        return others
     check_clock(wall)
     clients = tuple(client for client in clients if client.expires > wall)
     lasts = arguments.get("expires", LIFETIME)

@@ -52,8 +52,8 @@ def with_names(
     taken = {*_NEVER, hostname.partition(".")[0].lower(), *_names(others)}
     missing = {tuple(line.split()): line for line in _lines(names, taken, known, zone)}
     kept = b"".join(
-        line if rest != line and missing.pop(tuple(line.split()), b"") else rest
-        for line, rest in zip(lines, others, strict=True)
+        line if foreign_part != line and missing.pop(tuple(line.split()), b"") else foreign_part
+        for line, foreign_part in zip(lines, others, strict=True)
     )
     if missing and kept and not kept.endswith(b"\n"):
         kept += b"\n"

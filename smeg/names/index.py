@@ -77,8 +77,8 @@ class MeshNames:
         """Whether a label leads to any member or device."""
         return bool(self.called(label) or self.devices_called(label))
 
-    def advertising(self, place: Place) -> tuple[NodeKey, ...]:
-        return self._living(self._advertising.get(place, frozenset()))
+    def advertising(self, service: Place) -> tuple[NodeKey, ...]:
+        return self._living(self._advertising.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
         """The protocols of all services that members offer."""

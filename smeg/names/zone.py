@@ -350,11 +350,11 @@ class Zone:
         index = self._names[mesh]
         if len(name) > _ADDRESS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
             return Found(apex, exists=False)
-        rest = 4 * (_ADDRESS - len(name))
-        if rest:
+        missing_bits = 4 * (_ADDRESS - len(name))
+        if missing_bits:
             begin = int(digits, 16)
             held = (member.address for member in index.members.table.values())
-            return Found(apex, any(int(each) >> rest == begin for each in (*held, *index.devices)))
+            return Found(apex, any(int(each) >> missing_bits == begin for each in (*held, *index.devices)))
         address = IPv6Address(int(digits, 16))
         key = index.members.at(address)
         best = (index.canonical(key),) if key is not None else index.device_labels(address)

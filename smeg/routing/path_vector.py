@@ -96,13 +96,13 @@ class PathVector:
 
     # Input.
 
-    def join(self, mesh: str, place: int, bridged: bool) -> None:
-        """This node is a member of a mesh, and has this place in it."""
+    def join(self, mesh: str, position: int, bridged: bool) -> None:
+        """This node is a member of a mesh, and has this position in it."""
         side = self._sides.get(mesh)
         if side is None:
-            self._sides[mesh] = Side(place, bridged)
-        elif (side.position, side.bridged) != (place, bridged):
-            side.position, side.bridged = place, bridged
+            self._sides[mesh] = Side(position, bridged)
+        elif (side.position, side.bridged) != (position, bridged):
+            side.position, side.bridged = position, bridged
         else:
             return
         self._update_overlays()

@@ -65,15 +65,15 @@ class Access:
         return found
 
     def _matching(self, name: str) -> int:
-        kind, _, rest = name.partition(":")
+        kind, _, value = name.partition(":")
         if name == ALL:
             return self.where(lambda entity: entity.kind in IN_MESH)
         if name == INTERNET:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
         if kind == "tag":
-            return self.where(lambda entity: rest in entity.tags)
+            return self.where(lambda entity: value in entity.tags)
         if kind == "site":
-            return self.where(lambda entity: entity.site == rest)
+            return self.where(lambda entity: entity.site == value)
         ids = self._names.get(name, (name,))
         found = sum(1 << at for each in dict.fromkeys(ids) for at in self._by_id.get(each, ()))
         if networks := [network for each in ids if (network := as_network(each)) is not None]:

@@ -51,8 +51,8 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     @cache
     def addresses(bitmap: int) -> Sources:
         """If all members and phones are among the entities, the networks of the mesh replace their addresses."""
-        wide, rest = (of_all_hosts, bitmap & ~hosts) if bitmap & hosts == hosts else (frozenset(), bitmap)
-        return wide.union(*(access.entities[index].networks for index in indexes(rest)))
+        wide, remaining = (of_all_hosts, bitmap & ~hosts) if bitmap & hosts == hosts else (frozenset(), bitmap)
+        return wide.union(*(access.entities[index].networks for index in indexes(remaining)))
 
     protected = [(index, entity) for index, entity in enumerate(access.entities) if own in entity.via]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))

@@ -100,15 +100,15 @@ def without(services: Services, others: Services) -> Services:
     """The services that are not among the others."""
     left = list(services)
     for other in others:
-        left = [rest for service in left for rest in _subtract(service, other)]
+        left = [piece for service in left for piece in _subtract(service, other)]
     return tuple(left)
 
 
 def _subtract(service: Service, other: Service) -> Iterable[Service]:
     if not overlap(service, other):
         return [service]
-    rest = [(service.first, other.first - 1), (other.last + 1, service.last)]
-    return [Service(service.protocol, first, last) for first, last in rest if first <= last]
+    ranges = [(service.first, other.first - 1), (other.last + 1, service.last)]
+    return [Service(service.protocol, first, last) for first, last in ranges if first <= last]
 
 
 def listed(services: Services) -> str:

@@ -121,9 +121,9 @@ def write_file(path: Path, data: bytes, mode: int) -> None:
                 path.with_name(name).unlink(missing_ok=True)
         descriptor = os.open(temporary, _CREATE, PRIVATE_FILE)
         try:
-            rest = memoryview(data)
-            while rest:
-                rest = rest[os.write(descriptor, rest) :]
+            unwritten = memoryview(data)
+            while unwritten:
+                unwritten = unwritten[os.write(descriptor, unwritten) :]
             os.fchmod(descriptor, mode)
             os.fsync(descriptor)
         finally:

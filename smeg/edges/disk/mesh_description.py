@@ -180,17 +180,17 @@ def _restored(value: object) -> tuple[int, bool]:
     raise ValueError("mesh.json does not say correctly when it was restored")
 
 
-def _temporary_keys(rest: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
+def _temporary_keys(fields: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
     """Returns the overlap of the planned key, the details of the former key, and the public keys of both by stem."""
     overlap, former, keys = 0, ("", 0, 0), dict[str, object]()
-    match rest.get("planned"):
+    match fields.get("planned"):
         case {"key": key, "overlap": int(overlap)} if overlap >= 0:
             keys["planned"] = key
         case None:
             pass
         case _:
             raise ValueError("mesh.json has a planned key that cannot be")
-    match rest.get("former"):
+    match fields.get("former"):
         case {"key": key, "interface": str(interface), "listenPort": int(port), "until": int(until)} if (
             _INTERFACE.fullmatch(interface) and _is_port(port)
         ):

@@ -92,8 +92,8 @@ class Datagrams:
 
     def stop(self, mesh: str) -> None:
         """This node has left the mesh."""
-        for place in [place for place in self._member_sockets if place[0] == mesh]:
-            self._close(place)
+        for socket_key in [key for key in self._member_sockets if key[0] == mesh]:
+            self._close(socket_key)
         self._ports.pop(mesh, None)
         self._reported.pop(mesh, None)
 
@@ -139,18 +139,19 @@ class Datagrams:
 
     def changes(self, now: float) -> list[m.TcpTunnels]:
         """Close the sockets whose time has ended. Returns the state of each mesh in which something has changed."""
-        for place in [place for place, member_socket in self._member_sockets.items() if now >= _ends_at(member_socket)]:
-            self._close(place)
+        expired = [key for key, member_socket in self._member_sockets.items() if now >= _ends_at(member_socket)]
+        for socket_key in expired:
+            self._close(socket_key)
         if not self._changed:
             return []
         self._changed = False
         out = []
         for mesh in self._ports:
             before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
-            told = m.TcpTunnels(mesh, before.version, self._sockets(mesh, True), self._sockets(mesh, False))
-            if told != before:
-                self._reported[mesh] = told = m.TcpTunnels(mesh, before.version + 1, told.begun, told.served)
-                out.append(told)
+            report = m.TcpTunnels(mesh, before.version, self._sockets(mesh, True), self._sockets(mesh, False))
+            if report != before:
+                self._reported[mesh] = report = m.TcpTunnels(mesh, before.version + 1, report.begun, report.served)
+                out.append(report)
         return out
 
     def next_deadline(self) -> float | None:
@@ -160,8 +161,8 @@ class Datagrams:
         )
 
     def close(self) -> None:
-        for place in list(self._member_sockets):
-            self._close(place)
+        for socket_key in list(self._member_sockets):
+            self._close(socket_key)
         self._epoll.close()
 
     def _sockets(self, mesh: str, begun: bool) -> Mapping[NodeKey, int]:
@@ -191,8 +192,8 @@ class Datagrams:
         self._changed = True
         return member_socket
 
-    def _close(self, place: tuple[str, NodeKey]) -> None:
-        member_socket = self._member_sockets.pop(place)
+    def _close(self, socket_key: tuple[str, NodeKey]) -> None:
+        member_socket = self._member_sockets.pop(socket_key)
         self._changed = True
         del self._by_descriptor[member_socket.socket.fileno()]
         member_socket.socket.close()

@@ -155,10 +155,10 @@ class ControlServer:
         answered here."""
         while True:
             try:
-                head, *rest = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
+                head, *other_frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
             except zmq.Again:
                 return None
-            client, frames = head.bytes, [frame.bytes for frame in rest]
+            client, frames = head.bytes, [frame.bytes for frame in other_frames]
             try:
                 read_only = self._is_read_only(int(head.get(zmq.SRCFD)))
                 match frames:

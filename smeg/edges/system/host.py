@@ -160,7 +160,9 @@ def _default_link() -> tuple[str, int] | None:
 
 
 def _resolved(hosts: Iterable[str]) -> dict[str, str]:
-    names = [host for host in dict.fromkeys(hosts) if any(letter.isalpha() for letter in host) and ":" not in host]
+    names = [
+        host for host in dict.fromkeys(hosts) if any(character.isalpha() for character in host) and ":" not in host
+    ]
     return {name: _unresolvable(name) for name in names[:MAX_NAMES]}
 
 

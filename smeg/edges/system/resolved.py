@@ -112,7 +112,7 @@ class Registration:
         if status is None:
             self._fail(f"{PROGRAM} did not end within {PATIENCE:g} s")
         elif status:
-            self._fail(" ".join("".join(letter if letter.isprintable() else " " for letter in errors).split()))
+            self._fail(" ".join("".join(character if character.isprintable() else " " for character in errors).split()))
 
     def _fail(self, why: str) -> None:
         message = f"cannot make systemd-resolved ask this node for names ({self._interface}): {why}"

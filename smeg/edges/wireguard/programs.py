@@ -39,7 +39,12 @@ def chosen(program: str) -> str:
 
 def installed() -> list[str]:
     path = os.pathsep.join([os.environ.get("PATH", os.defpath), *PLACES])
-    found = [str(Path(place, name)) for place in path.split(os.pathsep) for name in NAMES if place.startswith("/")]
+    found = [
+        str(Path(directory, name))
+        for directory in path.split(os.pathsep)
+        for name in NAMES
+        if directory.startswith("/")
+    ]
     there: dict[str, str] = {}
     for one in found:
         if shutil.which(one):
@@ -53,12 +58,12 @@ def version(program: str) -> Version | None:
     """The version of a program. None if it is not wireguard-go, or does not report a version. At least `FAST` for a
     fast build."""
     try:
-        said = subprocess.run(
+        output = subprocess.run(
             [program, "--version"], capture_output=True, timeout=_SECONDS, check=False, cwd="/"
         ).stdout
     except (OSError, subprocess.TimeoutExpired):
         return None
-    match = _VERSION.match(said)
+    match = _VERSION.match(output)
     if match is None:
         return None
     found = int(match[1]), int(match[2]), int(match[3])

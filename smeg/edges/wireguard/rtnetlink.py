@@ -138,8 +138,8 @@ class LinkEditor:
                 self._add_address(name, index, address)
             case RemoveAddress(address):
                 with explained(f"remove the address {address}", name, ignored=(errno.EADDRNOTAVAIL,)):
-                    place = {"index": index, "family": AF_INET6}
-                    self._ip.addr("del", address=str(address.ip), prefixlen=_length(address), **place)
+                    arguments = {"index": index, "family": AF_INET6}
+                    self._ip.addr("del", address=str(address.ip), prefixlen=_length(address), **arguments)
             case AddRoute() | RemoveRoute():
                 self.routes.apply(name, index, operation)
             case _:
@@ -163,15 +163,15 @@ class LinkEditor:
         check_ipv6(name)
         with explained(f"add the address {address}", name, {errno.EACCES: "ipv6-disabled"}, ignored=(errno.EEXIST,)):
             # A WireGuard link cannot answer duplicate address detection. Without it, the address is usable at once.
-            place = {"index": index, "family": AF_INET6, "flags": _IFA_F_NODAD}
-            self._ip.addr("add", address=str(address.ip), prefixlen=_length(address), **place)
+            arguments = {"index": index, "family": AF_INET6, "flags": _IFA_F_NODAD}
+            self._ip.addr("add", address=str(address.ip), prefixlen=_length(address), **arguments)
 
 
 def check_name(name: str) -> None:
     """Raises `LocalError` with code `bad-interface-name` if Linux does not accept the name, or if it cannot be a file
     name."""
     fits = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
-    if not fits or any(letter in "/:%" or letter.isspace() or not letter.isprintable() for letter in name):
+    if not fits or any(character in "/:%" or character.isspace() or not character.isprintable() for character in name):
         hint = f"at most {MAX_INTERFACE_NAME} bytes, no space, '/', ':' or '%'"
         raise LocalError("bad-interface-name", f"{name!r} cannot name an interface", hint)
 

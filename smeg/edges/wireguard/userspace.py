@@ -155,10 +155,10 @@ class UserspaceBackend(HostBackend):
         while not ready():
             ended = self._child is not None and self._child.poll() is not None
             if ended or time.monotonic() > deadline:
-                said = _complaint(chosen(self._program), name) if ended else ""
+                complaint = _complaint(chosen(self._program), name) if ended else ""
                 why = "stopped immediately" if ended else f"was not ready within {START_SECONDS:g} s"
                 hint = "check that /dev/net/tun exists and the tun module is loaded"
-                raise LocalError("no-backend", f"{self._program} -f {name} {why}{said and ': ' + said}", hint)
+                raise LocalError("no-backend", f"{self._program} -f {name} {why}{complaint and ': ' + complaint}", hint)
             time.sleep(PAUSE_SECONDS)
 
     def _configure(self, listen_port: int, mtu: int) -> None:
