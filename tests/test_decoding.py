@@ -18,7 +18,7 @@ def test_text_is_read_in_every_unicode_encoding(text: str, encoding: str) -> Non
     assert decode(text.encode(encoding)) == text
 
 
-def test_what_is_no_unicode_is_told_with_what_it_may_mean() -> None:
+def test_text_that_is_not_unicode_is_reported_with_its_likely_meaning() -> None:
     text = decode("name: Zürich".encode("cp1252"))
     assert text.startswith("name: Z")
     assert "save the file as UTF-8; in Windows-1252 it reads 'name: Zürich'" in odd(text)
@@ -36,7 +36,7 @@ def test_what_is_no_unicode_is_told_with_what_it_may_mean() -> None:
         ("a\x00b", "without a name (U+0000)"),
     ],
 )
-def test_what_nobody_sees_is_named(text: str, said: str) -> None:
+def test_invisible_characters_are_named(text: str, said: str) -> None:
     assert said in odd(text)
     assert bool(odd(text)) == bool(said)
 

@@ -46,7 +46,7 @@ def test_labels_are_those_of_idna(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", WRONG)
-def test_what_is_no_name_is_refused_with_what_may_be_meant(name: str) -> None:
+def test_an_invalid_name_is_refused_with_a_suggestion(name: str) -> None:
     with pytest.raises(ValueError, match=WRONG[name]):
         label(name)
 

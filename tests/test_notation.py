@@ -149,14 +149,14 @@ REFUSED: tuple[tuple[Callable[[str], object], str, str], ...] = (
 @pytest.mark.parametrize(
     ("read", "written", "meaning"), [(read, *row) for read, rows in TABLES for row in rows.items()]
 )
-def test_what_is_written_means(read: Callable[[str], object], written: str, meaning: object) -> None:
+def test_each_notation_is_read_with_its_meaning(read: Callable[[str], object], written: str, meaning: object) -> None:
     found = read(written)
     assert found == pytest.approx(meaning)
     assert isinstance(found, bool) == isinstance(meaning, bool)
 
 
 @pytest.mark.parametrize(("read", "written", "said"), REFUSED)
-def test_what_is_not_clear_is_refused_with_what_may_be_meant(
+def test_an_ambiguous_value_is_refused_with_a_suggestion(
     read: Callable[[str], object], written: str, said: str
 ) -> None:
     with pytest.raises(ValueError, match=re.escape(said)):

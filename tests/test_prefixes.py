@@ -39,7 +39,7 @@ def test_sets_and_orders_of_both_kinds_mixed_are_those_of_networks(found: list[I
 
 
 @given(networks())
-def test_what_is_derived_from_a_prefix_is_right_too(network: IPv6Network) -> None:
+def test_the_text_supernet_and_subnets_of_a_prefix_match_the_standard_library(network: IPv6Network) -> None:
     own = made(network)
     assert str(own) == str(network)
     assert network.prefixlen == 0 or own.supernet() == network.supernet()
@@ -51,6 +51,6 @@ def test_a_prefix_is_read_as_it_is_written(network: IPv6Network) -> None:
     assert read_prefix(str(network)) == network
 
 
-def test_what_is_no_prefix_is_none() -> None:
+def test_an_invalid_prefix_is_read_as_none() -> None:
     for text in ("", "x", "2001:db8::1/48", "2001:db8::%1/48", "2001:db8::/129", "10.0.0.0/8"):
         assert read_prefix(text) is None

@@ -78,7 +78,7 @@ def test_unknown_fields_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("name", ["", "Status", "-x", "a" * 65, "new mesh", "a\n", None, 1])
-def test_what_is_not_a_commands_name_is_refused(name: object) -> None:
+def test_an_invalid_command_name_is_refused(name: object) -> None:
     with pytest.raises(RemoteError):
         decode_request(orjson.dumps({"version": 1, "command": name, "arguments": {}}))
     if isinstance(name, str):
@@ -105,7 +105,7 @@ def test_a_reply_has_a_size_that_neither_end_exceeds() -> None:
 
 
 @pytest.mark.parametrize("value", [{1}, 2**70, "\ud800", b"bytes"])
-def test_what_json_cannot_say_is_our_fault(value: object) -> None:
+def test_a_value_that_json_cannot_encode_is_a_local_error(value: object) -> None:
     with pytest.raises(LocalError):
         encode_request(Command("x", {"a": value}))
     with pytest.raises(LocalError):

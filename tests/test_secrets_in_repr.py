@@ -40,5 +40,5 @@ STORED = StoredMesh("id", "home", b"", "smeg-home", 51820, KEY, (), root_seed=KE
     ],
     ids=lambda holder: type(holder).__name__,
 )
-def test_what_holds_a_secret_does_not_show_it(holder: object) -> None:
+def test_the_repr_of_an_object_hides_its_secret(holder: object) -> None:
     assert TEXT not in repr(holder) + str([holder])

@@ -31,7 +31,7 @@ INVITE = MESH.invite("many", uses=50)
 
 @QUICK
 @given(WORDS, ITEMS)
-def test_what_is_packed_unpacks_the_same(word: Word, items: list[bytes]) -> None:
+def test_a_packed_message_unpacks_the_same(word: Word, items: list[bytes]) -> None:
     assert unpack(pack(word, items)) == (word, items)
 
 

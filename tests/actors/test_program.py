@@ -8,7 +8,7 @@ from pathlib import Path
 from tests.loopback import PROGRAMS
 
 
-def test_what_removes_left_interfaces_makes_no_new_state(tmp_path: Path) -> None:
+def test_clean_up_creates_no_state_folder(tmp_path: Path) -> None:
     state = tmp_path / "state"
     config = tmp_path / "node.yaml"
     config.write_text("backend: dry-run\n")

@@ -142,7 +142,7 @@ def test_admins_give_tags_to_members_and_take_them_away(team: dict[str, Service]
     assert refuses(ada, "POST", f"{MESH}/grants", {"node": "cy", "tags": ["no tag!"]}) == "bad-request"
 
 
-def test_whoever_joins_with_an_invitation_has_its_tags(ada: Service, tmp_path: Path) -> None:
+def test_a_node_that_joins_with_an_invitation_has_its_tags(ada: Service, tmp_path: Path) -> None:
     status, invite = ada.ask("POST", f"{MESH}/invites", {"tags": ["server"]})
     assert status == 201
     with daemon_factory() as make:

@@ -169,7 +169,7 @@ def test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it(place
     assert places.sent() - before < 300
 
 
-def test_what_the_host_routes_itself_comes_before_the_meshes_but_for_its_default(places: Places) -> None:
+def test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route(places: Places) -> None:
     near = places.near
     places.set(near, near_wants(unmarked=["::/0", "2001:db8:5:1::/64"]))
     ip(near, "route", "add", "2001:db8:5::/48", "via", str(places.gate.address(6)))
@@ -178,7 +178,7 @@ def test_what_the_host_routes_itself_comes_before_the_meshes_but_for_its_default
     assert way(near, "2001:db8:5:1::1") == "smeg-test"
 
 
-def test_what_leaves_from_an_address_of_the_host_goes_as_without_meshes(places: Places) -> None:
+def test_packets_from_an_address_of_the_host_bypass_the_meshes(places: Places) -> None:
     near, address = places.near, str(places.near.address(6))
     places.set(near, near_wants(unmarked=["::/0", SITE]))
     for there in (WEB, "2001:db8:7::8"):
@@ -196,7 +196,7 @@ def test_what_leaves_from_an_address_of_the_host_goes_as_without_meshes(places: 
     ip(near, "rule", "del", "from", "2001:db8:4::4", "lookup", "77")
 
 
-def test_what_leaves_from_an_address_that_members_are_offered_takes_all_but_the_default_route(places: Places) -> None:
+def test_packets_from_an_advertised_address_use_all_mesh_routes_but_the_default(places: Places) -> None:
     near = places.near
     ip(near, "address", "replace", "2001:db8:4::4/128", "dev", "lo")
     wants = near_wants(unmarked=["::/0", SITE]) | {"behind": ["2001:db8:4::/48"]}
@@ -207,7 +207,7 @@ def test_what_leaves_from_an_address_that_members_are_offered_takes_all_but_the_
     assert way(near, WEB) == "smeg-test"
 
 
-def test_what_is_forwarded_for_a_public_network_goes_as_without_meshes(places: Places) -> None:
+def test_packets_forwarded_for_a_public_network_bypass_the_meshes(places: Places) -> None:
     near = places.near
     for name, address in (("lan", "2001:db8:c::1/64"), ("containers", "fd00:c::1/64")):
         near.run(["ip", "link", "add", name, "type", "bridge"])
@@ -263,7 +263,7 @@ def test_packets_from_the_own_address_go_by_their_own_routes(places: Places) -> 
     wait_for("it answers", lambda: near.run(argv, check=False).returncode == 0, SOON)
 
 
-def test_what_a_killed_daemon_left_is_adopted_and_nothing_of_it_stays(places: Places) -> None:
+def test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed(places: Places) -> None:
     near = places.near
     places.set(near, near_wants(unmarked=["::/0"], own=[SITE]))
     assert "proto 83" in ip(near, "rule")
@@ -284,11 +284,11 @@ def test_all_of_it_on_the_kernel_backend(places: Places) -> None:
         test_a_way_through_the_mesh_is_no_way_to_its_members,
         test_gossip_goes_beside_the_tunnel_in_both_directions,
         test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it,
-        test_what_the_host_routes_itself_comes_before_the_meshes_but_for_its_default,
-        test_what_leaves_from_an_address_of_the_host_goes_as_without_meshes,
-        test_what_leaves_from_an_address_that_members_are_offered_takes_all_but_the_default_route,
+        test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route,
+        test_packets_from_an_address_of_the_host_bypass_the_meshes,
+        test_packets_from_an_advertised_address_use_all_mesh_routes_but_the_default,
         test_a_reverse_path_filter_lets_the_tunnel_live,
         test_packets_from_the_own_address_go_by_their_own_routes,
-        test_what_a_killed_daemon_left_is_adopted_and_nothing_of_it_stays,
+        test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed,
     ):
         holds(places)

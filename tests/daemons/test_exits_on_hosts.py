@@ -55,7 +55,7 @@ def test_each_shard_of_the_default_route_takes_the_exit_that_the_hash_says(count
         wait_for("`why` says the same", lambda s=site, n=name: country.meshes.way(NEAR, s) == [n, s], SETTLES)
 
 
-def test_what_carries_the_mesh_goes_by_the_gateway_beside_it_once(country: TwoUplinks) -> None:
+def test_tunnel_packets_bypass_the_exit_and_cross_the_gateway_once(country: TwoUplinks) -> None:
     near = country.meshes.nodes[NEAR].host
     for name in EXITS:
         underlay = str(country.meshes.nodes[name].host.address(6))

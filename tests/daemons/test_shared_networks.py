@@ -121,7 +121,7 @@ def test_an_admin_gives_the_mesh_another_network(sites: Sites) -> None:
     assert f"{'.'.join(before.split('.')[:2])}.0.0/16" not in routes
 
 
-def test_who_is_in_a_network_with_the_same_addresses_is_told_how_to_move_the_mesh(sites: Sites) -> None:
+def test_a_node_whose_network_clashes_with_the_ipv4_range_gets_a_hint_to_move_it(sites: Sites) -> None:
     sites.one.cli("ipv4", "on", "--range", "192.168.0.0/16")
     hints = lambda: [row["hint"] for row in sites.away.call("status")["problems"] if row["code"] == "ipv4-clash"]  # noqa: E731
     wait_for("it has no IPv4 there", lambda: hints() != [], 20)

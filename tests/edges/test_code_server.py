@@ -66,7 +66,7 @@ def test_the_control_group_can_offer_tokens_at_the_same_port() -> None:
     assert offer_as(group + 1) == 1
 
 
-def test_who_is_behind_the_same_router_uses_the_inner_address() -> None:
+def test_a_joiner_behind_the_same_router_uses_the_inner_address() -> None:
     port, closed = free_port(), free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint("127.0.0.1", closed), Endpoint("127.0.0.2", port))
     assert fetch_token(code) == ("the token", code.inner)

@@ -344,7 +344,7 @@ def test_an_answer_to_who_has_gone_is_counted_and_harms_nobody(path: Path, serve
     assert server.dropped == 1
 
 
-def test_what_is_not_an_answer_is_their_fault(path: Path) -> None:
+def test_a_malformed_reply_is_a_remote_error(path: Path) -> None:
     path.parent.mkdir()
     context = zmq.Context()
     answering: zmq.Socket[bytes] = context.socket(zmq.REP)

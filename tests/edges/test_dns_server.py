@@ -131,7 +131,7 @@ def test_a_connection_that_is_done_is_closed_after_its_answer() -> None:
 
 
 @pytest.mark.parametrize("said", [framed(b"silence"), (MAX_QUERY + 1).to_bytes(2, "big")])
-def test_what_is_no_query_ends_a_connection_and_gets_no_answer_by_udp(said: bytes) -> None:
+def test_a_malformed_query_ends_a_tcp_connection_and_gets_no_answer_by_udp(said: bytes) -> None:
     with bench() as made:
         tcp, udp = made.tcp(), made.udp()
         tcp.send(said)
@@ -141,7 +141,7 @@ def test_what_is_no_query_ends_a_connection_and_gets_no_answer_by_udp(said: byte
         assert made.receive(udp) == b"udp aa", "the first one was passed over"
 
 
-def test_who_may_not_ask_is_not_answered() -> None:
+def test_a_client_that_is_not_allowed_gets_no_answer() -> None:
     with bench() as made:
         made.may_ask = nobody
         tcp, udp = made.tcp(), made.udp()
@@ -184,7 +184,7 @@ def test_one_connection_too_many_ends_the_quietest() -> None:
         assert len(made.server._connections) == MAX_CONNECTIONS
 
 
-def test_who_does_not_read_is_not_read_and_holds_no_more_than_so_much() -> None:
+def test_a_client_that_does_not_read_is_not_read_and_its_buffer_is_bounded() -> None:
     with bench() as made:
         tcp = made.tcp()
         tcp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)

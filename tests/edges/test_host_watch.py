@@ -46,6 +46,6 @@ print("told")
 '''
 
 
-def test_what_others_change_is_told() -> None:
+def test_changes_by_other_programs_are_reported() -> None:
     with make_world() as world:
         assert world.host("a").run([sys.executable, "-c", WATCHING]).stdout == "told\n"

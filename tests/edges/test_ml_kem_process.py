@@ -42,7 +42,7 @@ def children() -> set[int]:
     return {int(pid) for task in Path("/proc/self/task").iterdir() for pid in (task / "children").read_text().split()}
 
 
-def test_whoever_has_such_a_process_needs_no_openssl() -> None:
+def test_the_caller_of_the_process_needs_no_openssl() -> None:
     script = f"""
 import os, sys
 from {MlKemProcess.__module__} import MlKemProcess
@@ -75,7 +75,7 @@ def test_a_process_that_fails_at_once_harms_nothing(ml_kem: MlKemProcess, monkey
     assert agrees(ml_kem)
 
 
-def test_what_is_no_public_key_is_refused_and_the_next_is_not(ml_kem: MlKemProcess) -> None:
+def test_an_invalid_public_key_is_refused_and_the_next_valid_one_is_accepted(ml_kem: MlKemProcess) -> None:
     with pytest.raises(ValueError, match="no answer"):
         ml_kem(b"\xff" * PUBLIC_BYTES)
     assert agrees(ml_kem)

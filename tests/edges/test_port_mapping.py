@@ -117,7 +117,7 @@ def test_ports_are_prolonged_by_what_the_router_grants(world: World) -> None:
     assert 4 <= keeper.ask(WANTED)["next"] <= 5
 
 
-def test_what_a_router_refuses_is_no_silence(world: World) -> None:
+def test_a_refusal_by_the_router_is_reported_as_such(world: World) -> None:
     router, keeper = behind_a_router(world, "UPnP")
     router.start(2, "deny 0-65535 0.0.0.0/0 0-65535")
     wait_for("it says so", lambda: "not authorized" in keeper.ask(WANTED).get("problem", ""), 10)

@@ -99,7 +99,7 @@ def test_it_is_told_again_when_it_has_begun_anew_and_not_while_its_folder_alone_
     links.close()
 
 
-def test_who_refused_is_not_asked_again_soon_but_whoever_comes_after_it_is(folder: Path) -> None:
+def test_a_resolved_that_refused_is_not_retried_soon_but_its_successor_is_configured(folder: Path) -> None:
     """systemd-resolved may refuse because it is ending at that moment. So the next one that starts has to be
     configured."""
     write(folder, "exit 1")

@@ -41,7 +41,7 @@ def test_quoted_words_stay_what_they_are(words: list[str]) -> None:
 
 
 @pytest.mark.parametrize("line", ["", "echo", "./echo", "/bin/echo 'a", "/bin/a ; /bin/b", "/bin/a > /tmp/b"])
-def test_what_is_no_command_without_a_shell_is_refused(line: str) -> None:
+def test_a_line_that_is_no_command_without_a_shell_is_refused(line: str) -> None:
     with pytest.raises(ValueError, match=r"\w"):
         command(line)
 
@@ -102,7 +102,7 @@ def test_a_failure_says_how_and_nothing_after_it_is_run(line: str, said: str, tm
     assert list(tmp_path.iterdir()) == []
 
 
-def test_what_does_not_end_is_killed_with_its_children(tmp_path: Path) -> None:
+def test_a_command_that_times_out_is_killed_with_its_children(tmp_path: Path) -> None:
     pids = tmp_path / "pids"
     run = ended(f"/bin/sh -c 'sleep 300 & echo $! $$ > {pids}; wait'", limit=1.0)
     assert run.problem is not None
@@ -123,7 +123,7 @@ print(run.problem)
 """
 
 
-def test_what_a_command_starts_in_the_background_goes_on_writing_after_the_end_of_the_daemon(tmp_path: Path) -> None:
+def test_a_background_job_of_a_command_goes_on_writing_after_the_daemon_ends(tmp_path: Path) -> None:
     seen, end = tmp_path / "seen", tmp_path / "end"
     # This is far more than a pipe holds.
     job = f"n=0; until [ -e {end} ]; do printf '%5000s\\n' $n && echo $n >{seen}; n=$((n+1)); sleep 0.01; done"

@@ -57,7 +57,9 @@ WORDS = st.one_of(st.none(), st.tuples(st.sampled_from(["", "", "udp"]), st.samp
 
 @QUICK
 @given(st.lists(st.dictionaries(st.integers(0, 4), WORDS, min_size=1), max_size=8))
-def test_who_steps_back_is_a_client_unless_an_old_node_or_nobody_else_is_there(steps: list[dict[int, object]]) -> None:
+def test_a_member_that_steps_back_is_a_client_unless_an_old_node_or_nobody_else_is_there(
+    steps: list[dict[int, object]],
+) -> None:
     members, now = Members(), dict[int, Member]()
     for step in steps:
         changed: dict[NodeKey, Member | None] = {}

@@ -75,7 +75,7 @@ def wired(path: MeshPath) -> MeshPath:
 
 
 @pytest.mark.parametrize("length", [1, 2, 3, 4])
-def test_what_each_bridge_signed_is_accepted_after_the_wire(length: int) -> None:
+def test_a_path_signed_by_each_bridge_is_accepted_after_the_wire(length: int) -> None:
     check(wired(chain(length)), length, length - 1)
     check(wired(chain(length, LAN)), length, length - 1, LAN)
 
@@ -166,7 +166,7 @@ def test_one_changed_byte_is_noticed(length: int, data: st.DataObject) -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, HOP_BYTES, HOP_BYTES + 2, MAX_PATHS + 1])
-def test_what_is_no_way_is_refused(size: int) -> None:
+def test_packed_paths_of_a_wrong_size_are_refused(size: int) -> None:
     with pytest.raises(RemoteError):
         unpack_paths(bytes(size))
 

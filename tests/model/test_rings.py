@@ -107,7 +107,7 @@ def test_a_client_dials_two_peers_if_there_are_two_and_they_know_it(peers: set[N
 
 @QUICK
 @given(meshes())
-def test_who_hangs_on_a_peer_is_who_dials_it_whoever_is_dead(mesh: Mesh) -> None:
+def test_the_clients_of_a_peer_are_those_that_dial_it_with_any_members_dead(mesh: Mesh) -> None:
     peers, clients, dead = mesh
     rings = rings_of(peers, clients)
     hanging = {(client, peer) for peer in peers - dead for client in rings.clients_of(peer, dead)}
@@ -192,7 +192,7 @@ def waited_for_in_vain(peers: tuple[NodeKey, ...], place: Callable[[NodeKey, Nod
     return sum(own not in beaten_to[subject] for own, subject in pairs) / len(pairs)
 
 
-def test_who_is_waited_for_is_who_beats_only_because_all_see_everybody_at_one_place() -> None:
+def test_awaited_and_sent_heartbeats_match_only_if_all_members_agree_on_ring_positions() -> None:
     peers = tuple(sorted(NodeKey(blake2b(bytes([number])).digest()[:32]) for number in range(40)))
     assert waited_for_in_vain(peers, lambda _, key: ring_positions(key)) == 0
     assert waited_for_in_vain(peers, lambda own, key: ring_positions(NodeKey(blake2b(own + key).digest()[:32]))) > 0.5

@@ -39,7 +39,7 @@ def test_a_network_that_is_shared_again_only_changes_its_settings() -> None:
         asking("fd00::/16", range="10.201.0.0/16"),
     ],
 )
-def test_what_members_could_not_use_is_refused(asked: dict[str, Any]) -> None:
+def test_a_share_that_members_could_not_use_is_refused(asked: dict[str, Any]) -> None:
     with pytest.raises(LocalError, match=r".") as caught:
         SharedHere().shared(asked)
     assert caught.value.problem.code == "bad-argument"

@@ -80,7 +80,7 @@ def test_a_chosen_range_stays_and_leads_to_the_site_with_the_lower_key() -> None
         {"site": 1},
     ],
 )
-def test_what_no_node_would_share_is_ignored(change: dict[str, object]) -> None:
+def test_an_invalid_share_is_ignored(change: dict[str, object]) -> None:
     fields = Share(HOME, "oslo", FIRST_RANGE).fields()
     assert read_body(orjson.dumps([fields]))
     assert read_body(orjson.dumps([{**fields, **change}])) == ()

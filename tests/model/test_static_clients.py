@@ -52,7 +52,7 @@ lists = st.lists(clients, max_size=8, unique_by=(lambda each: each.name, lambda 
 
 @QUICK
 @given(lists)
-def test_what_is_said_of_them_is_read_as_it_was_written(said: tuple[StaticClient, ...]) -> None:
+def test_static_clients_are_read_as_they_were_written(said: tuple[StaticClient, ...]) -> None:
     assert read_clients([client.fields() for client in said]) == said
     world = Meshes("a")
     peer = world.add("peer", "a")
@@ -64,7 +64,7 @@ def test_what_is_said_of_them_is_read_as_it_was_written(said: tuple[StaticClient
 
 @QUICK
 @given(st.binary(max_size=200))
-def test_what_makes_no_sense_lets_nobody_in(said: bytes) -> None:
+def test_a_malformed_annex_admits_no_static_client(said: bytes) -> None:
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
@@ -174,7 +174,7 @@ def test_none_outlives_the_membership_of_its_peer() -> None:
     assert client.expires == WALL + 5
 
 
-def test_those_that_have_expired_make_room() -> None:
+def test_expired_static_clients_do_not_count_towards_the_limit() -> None:
     full: tuple[StaticClient, ...] = ()
     for number in range(MAX_STATIC):
         full = added(full, f"c{number}", expires=10)
@@ -197,7 +197,9 @@ def test_those_that_have_expired_make_room() -> None:
         ("delete-static", {}, "unknown-static"),
     ],
 )
-def test_what_cannot_be_done_is_said(command: str, arguments: dict[str, object], code: str) -> None:
+def test_an_impossible_change_is_refused_with_a_code_and_a_hint(
+    command: str, arguments: dict[str, object], code: str
+) -> None:
     with pytest.raises(LocalError) as caught:
         revised((PHONE,), command, arguments, WALL, WALL + 10 * LIFETIME)
     assert caught.value.problem.code == code
@@ -308,7 +310,7 @@ def test_through_a_pipe_goes_the_whole_file(daemon: CannedDaemon) -> None:
     assert wireguard_text(x25519_public(key)) == daemon.last()["wireguard"]
 
 
-def test_what_belongs_to_a_device_is_refused_without_one(daemon: CannedDaemon) -> None:
+def test_export_refuses_the_options_of_a_device_without_one(daemon: CannedDaemon) -> None:
     assert typed(daemon, "export", "home", "--qr").exit_code == 2
     assert typed(daemon, "export", "home", "--expires", "1d").exit_code == 2
     assert typed(daemon, "delete-static", "home", "phone").exit_code == 0

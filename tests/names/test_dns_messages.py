@@ -126,7 +126,7 @@ def test_a_damaged_query_gets_an_answer_all_the_same(query: dns.message.Message,
 
 @QUICK
 @given(st.lists(queries(), max_size=6))
-def test_what_is_remembered_is_what_would_be_made_anew(asked: list[dns.message.Message]) -> None:
+def test_a_cached_answer_equals_a_fresh_one(asked: list[dns.message.Message]) -> None:
     responder = Responder(ZONE)
     for query in [*asked, *asked]:
         raw = query.to_wire()
@@ -141,7 +141,7 @@ def test_nothing_is_remembered_that_has_changed() -> None:
     assert ask(question("b.home.smeg"), responder=responder).rcode() == dns.rcode.NOERROR
 
 
-def test_what_is_remembered_is_bounded() -> None:
+def test_the_cache_of_answers_is_bounded() -> None:
     responder = Responder(ZONE)
     for number in range(KEPT + 50):
         raw = bytes(12) + number.to_bytes(2, "big")
@@ -165,7 +165,7 @@ def test_the_name_of_an_address_is_its_alias() -> None:
     assert response.answer[0][0].target.to_text() == "db.home.smeg."
 
 
-def test_what_does_not_fit_is_cut_off_and_whole_by_tcp() -> None:
+def test_an_answer_that_does_not_fit_is_truncated_by_udp_and_whole_by_tcp() -> None:
     services = tuple(Service(f"a{n:02}", 80, text=("k=" + "x" * 200,)) for n in range(5))
     zone = zone_of(members([("node", NodeProfile("n", services=services)), *MANY]))
     responder = Responder(zone)
@@ -193,7 +193,9 @@ def test_what_does_not_fit_is_cut_off_and_whole_by_tcp() -> None:
         (lambda query: query.use_edns(1), dns.rcode.BADVERS),
     ],
 )
-def test_what_is_not_one_plain_question_is_refused_by_its_code(change: object, rcode: dns.rcode.Rcode) -> None:
+def test_a_query_that_is_not_one_plain_question_is_refused_with_its_rcode(
+    change: object, rcode: dns.rcode.Rcode
+) -> None:
     query = question("web.home.smeg", payload=1232)
     assert callable(change)
     change(query)
@@ -218,7 +220,7 @@ def test_options_of_a_query_are_no_obstacle() -> None:
     assert ask(query).rcode() == dns.rcode.NOERROR
 
 
-def test_who_asks_too_often_gets_no_answer_until_a_second_later_and_what_is_remembered_costs_less() -> None:
+def test_queries_over_the_rate_limit_are_dropped_until_a_second_later_and_cached_answers_cost_less() -> None:
     responder = Responder(ZONE)
     query = question("web.home.smeg").to_wire()
     answers = [responder.answer(query, False, 0.0) for _ in range(int(BURST + 50))]

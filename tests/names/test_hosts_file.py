@@ -49,7 +49,7 @@ def of_release_2(names: list[Given]) -> bytes:
 
 
 @given(texts, names, names)
-def test_what_others_wrote_stays_and_only_the_newest_names_are_there(
+def test_foreign_lines_stay_and_only_the_newest_names_are_there(
     text: str, before: list[Given], now: list[Given]
 ) -> None:
     others = text.encode("utf-8", "surrogateescape")
@@ -91,7 +91,7 @@ TOOLS: dict[str, Callable[[list[bytes]], list[bytes]]] = {
 
 
 @given(names, names, st.lists(st.sampled_from(sorted(TOOLS)), min_size=1, max_size=3), st.booleans())
-def test_whatever_another_program_does_to_the_file_nothing_of_others_is_lost_and_no_old_name_stays(
+def test_edits_by_other_programs_lose_no_foreign_line_and_leave_no_old_name(
     before: list[Given], now: list[Given], tools: list[str], old: bool
 ) -> None:
     text = DEBIAN.encode()
@@ -159,7 +159,7 @@ def test_the_file_is_changed_in_place_also_through_a_link(tmp_path: Path) -> Non
         write(HostsFile(str(tmp_path / "none")), [])
 
 
-def test_who_has_the_file_open_is_waited_for_but_not_for_ever(tmp_path: Path) -> None:
+def test_writing_waits_a_limited_time_for_a_program_that_has_the_file_open(tmp_path: Path) -> None:
     path = tmp_path / "hosts"
     path.write_text(DEBIAN)
     file = HostsFile(str(path))

@@ -107,7 +107,7 @@ def everything(zone: Zone) -> list[tuple[Name, str]]:
 
 @QUICK
 @given(st.lists(meshes(), min_size=1, max_size=5))
-def test_what_is_indexed_bit_by_bit_is_what_would_be_indexed_at_once(
+def test_an_index_built_step_by_step_equals_one_built_at_once(
     states: list[tuple[Members, frozenset[NodeKey]]],
 ) -> None:
     zone = zone_of(Members())
@@ -177,7 +177,7 @@ def test_of_thousands_who_share_a_name_the_first_few_are_answered() -> None:
         "1._http._tcp.a.home.smeg",
     ],
 )
-def test_what_is_nowhere_does_not_exist(text: str) -> None:
+def test_an_unknown_name_does_not_exist(text: str) -> None:
     found = zone_of(members([("a", NodeProfile(services=(WEB,)))])).find(labels(text))
     assert found is not None
     assert not found.exists
@@ -185,14 +185,14 @@ def test_what_is_nowhere_does_not_exist(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["smeg", "ns.smeg", "home.smeg", "_tcp.home.smeg", "_tcp.a.home.smeg"])
-def test_what_others_hang_on_exists(text: str) -> None:
+def test_a_name_with_names_below_it_exists(text: str) -> None:
     found = zone_of(members([("a", NodeProfile(services=(WEB,)))])).find(labels(text))
     assert found is not None
     assert found.exists
 
 
 @pytest.mark.parametrize("text", ["", "com", "smeg.com", "home.smeg.net", "arpa", "ip6.arpa", "d.f.ip6.arpa"])
-def test_what_is_not_under_the_zone_is_somebody_elses(text: str) -> None:
+def test_a_name_outside_the_zone_is_not_answered(text: str) -> None:
     assert zone_of(members([("a", BLANK)])).find(labels(text) if text else ()) is None
 
 

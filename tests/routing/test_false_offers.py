@@ -74,7 +74,7 @@ def test_a_member_draws_nothing_that_is_for_another_member() -> None:
     assert f"and {len(prefixes) - 1} others" in alarm.problem.message
 
 
-def test_what_leads_into_a_mesh_and_what_is_behind_a_node_are_no_ways_of_one_offer() -> None:
+def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refused() -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     liar = world.add("liar", "ab", given=WIDE)
@@ -130,7 +130,7 @@ BODIES = st.one_of(
 
 @settings(QUICK, max_examples=15)
 @given(st.dictionaries(LABELS, BODIES, max_size=6))
-def test_whatever_a_member_writes_costs_nobody_a_route(said: dict[str, bytes]) -> None:
+def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(said: dict[str, bytes]) -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     world.add("bridge", "ab", BRIDGE)
@@ -169,7 +169,7 @@ def look(world: Meshes, daemon: Daemon) -> dict[IPv6Network, NodeKey]:
     return daemon.vias(world["a"])
 
 
-def test_who_says_something_new_without_end_is_looked_at_ever_later_and_what_it_said_stands() -> None:
+def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_its_earlier_ones_stand() -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     liar = world.add("liar", "a")
@@ -199,7 +199,7 @@ def test_who_says_something_new_without_end_is_looked_at_ever_later_and_what_it_
     assert look(world, one).keys() == {overlay_prefix(world["b"].id)}
 
 
-def test_who_makes_up_meshes_without_end_takes_no_room_from_others() -> None:
+def test_a_member_that_keeps_inventing_meshes_takes_no_room_from_others() -> None:
     world = Meshes("a", "b", "c")
     bridge = world.add("bridge", "ab", BRIDGE)
     world.add("other", "ac", BRIDGE)
@@ -277,7 +277,7 @@ def test_a_certificate_that_was_renewed_is_passed_on_before_the_old_one_expires(
     assert overlay_prefix(world["a"].id) in far.vias(world["c"])
 
 
-def test_what_expires_while_nothing_is_said_ends_within_a_minute_and_returns_with_the_clock() -> None:
+def test_a_route_that_expires_without_any_message_ends_within_a_minute_and_returns_with_the_clock() -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     world.add("bridge", "ab", BRIDGE, given=grant(expires=WALL + 100))

@@ -191,7 +191,7 @@ def exit_of(world: World, box: Box, to: IPv6Network) -> list[Box]:
 
 @FEW
 @given(SEEDS)
-def test_what_comes_from_behind_an_exit_comes_the_way_that_led_there(seed: int) -> None:
+def test_replies_from_behind_an_exit_return_by_the_same_path(seed: int) -> None:
     lan, chance = IPv6Network("2001:db8:1::/48"), Random(seed)
     world = random_world(seed)
     ends = [box for box in world.boxes if len(box.meshes) == 1]
@@ -218,7 +218,7 @@ def test_of_exits_in_the_own_mesh_all_are_given_to_choose_from() -> None:
     assert {(one.via, one.path.hops[0].weight) for one in taken} == {(box.key, box.weight) for box in exits}
 
 
-def test_what_is_not_bridged_is_not_offered() -> None:
+def test_a_mesh_that_is_not_bridged_is_not_advertised() -> None:
     a, b, c = mesh(1), mesh(2), mesh(3)
     table = PathVector(Box(1, (a,)).key)
     table.join(a, 1, bridged=True)

@@ -114,7 +114,7 @@ def doubled() -> Meshes:
 
 @settings(max_examples=15)
 @given(st.lists(STEP, max_size=12))
-def test_what_is_offered_anew_is_what_the_own_device_does(
+def test_a_new_advertisement_matches_the_routes_of_the_own_device(
     steps: list[tuple[frozenset[tuple[str, str]], float]],
 ) -> None:
     world = doubled()
@@ -159,7 +159,7 @@ def test_when_a_bridge_dies_what_lies_behind_it_is_not_reached_until_it_is_back(
     assert len(world.daemons["one"].vias(world["a"])) == 3
 
 
-def test_what_a_bridge_offered_before_it_was_away_counts_once_it_had_time_to_withdraw_it() -> None:
+def test_old_advertisements_of_a_returned_bridge_count_once_it_had_time_to_withdraw_them() -> None:
     world = chain()
     one, bridge = world.daemons["one"], world.daemons["ab"]
     bridge.alive = False
@@ -177,7 +177,7 @@ def test_what_a_bridge_offered_before_it_was_away_counts_once_it_had_time_to_wit
     assert len(one.vias(world["a"])) == 3
 
 
-def test_who_is_no_member_any_more_waits_for_nobody_who_comes_back() -> None:
+def test_a_removed_member_does_not_wait_for_a_returning_bridge() -> None:
     world = chain()
     one, bridge, mesh = world.daemons["one"], world.daemons["ab"], world["a"].id
     bridge.alive = False
@@ -232,7 +232,7 @@ def test_bridging_is_a_choice_for_each_mesh() -> None:
     assert said == {"a": {overlay_prefix(world["b"].id)}, "b": {overlay_prefix(world["a"].id)}, "c": set()}
 
 
-def test_who_keeps_a_mesh_apart_that_others_join_with_those_that_it_bridges_is_told() -> None:
+def test_a_bridge_gets_an_alarm_if_others_bridge_a_mesh_that_it_keeps_apart() -> None:
     world = Meshes("a", "b", "c")
     apart = world.add("apart", "abc", replace(BRIDGE, meshes={"c": MeshPolicy()}))
     whole = world.add("whole", "abc", BRIDGE)
@@ -244,7 +244,7 @@ def test_who_keeps_a_mesh_apart_that_others_join_with_those_that_it_bridges_is_t
     assert whole.alarms == none.alarms == []
 
 
-def test_what_is_set_for_a_mesh_by_its_name_is_not_for_another_that_is_called_the_same() -> None:
+def test_a_policy_set_by_mesh_name_does_not_apply_to_another_mesh_of_that_name() -> None:
     world = Meshes("a", "b", "c")
     policy = RoutePolicy(meshes={"a": MeshPolicy(bridge=True), "b": MeshPolicy(bridge=True)})
     node = world.add("node", "ab", policy)
@@ -278,7 +278,7 @@ def test_a_prefix_behind_a_node_is_reached_from_its_mesh_and_beyond() -> None:
     assert world.daemons["four"].vias(world["d"])[LAN] == world.daemons["cd"].key
 
 
-def test_what_the_certificate_does_not_allow_is_not_offered_and_said() -> None:
+def test_a_prefix_that_the_certificate_does_not_allow_is_not_advertised_and_raises_an_alarm() -> None:
     world = Meshes("a")
     world.add("one", "a")
     gateway = world.add("gateway", "a", leading(IPv6Network("2001:db9::/48")))
@@ -441,7 +441,7 @@ def test_a_bridge_beside_another_sends_from_its_own_address_as_any_member_there_
 # Filters, and the start of a daemon.
 
 
-def test_what_a_filter_holds_back_is_neither_taken_nor_offered() -> None:
+def test_a_filtered_prefix_is_neither_imported_nor_exported() -> None:
     world = chain()
     refusing = rules([f"!{overlay_prefix(world['d'].id)}"])
     picky = world.add("picky", "a", RoutePolicy(general=MeshPolicy(imports=refusing)))
@@ -476,7 +476,7 @@ def test_a_daemon_that_comes_back_says_nothing_until_its_meshes_have_started() -
     assert said == {a, b}
 
 
-def test_who_has_nothing_to_offer_says_so_once_it_knows() -> None:
+def test_a_node_without_routes_advertises_an_empty_set_once_it_knows() -> None:
     world = Meshes("a")
     one = world.add("one", "a")
     world.settle()

@@ -96,7 +96,7 @@ def test_differences_are_told_exactly_if_anything_changes(before, after):
     assert not differences(signed(after), signed(after), ENTITIES)
 
 
-def test_who_gains_and_who_loses_is_said_in_words():
+def test_gained_and_lost_access_is_described_in_words():
     after = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp"]}])
     said = [str(change) for change in differences(None, after, ENTITIES)]
     assert "lost by cy, phone and web: everything but ssh on web" in said
@@ -157,7 +157,7 @@ def test_a_member_that_takes_another_name_gains_nothing():
     assert not access.bitmap("ada")
 
 
-def test_whoever_has_a_name_of_the_present_rules_is_named_before_it_gets_rights():
+def test_a_new_holder_of_a_name_in_the_present_rules_is_reported_before_it_gets_rights():
     present = signed([{"from": ["ada"], "to": ["web"]}])
     other = Entity(Kind.MEMBER, "other-id", "ada", (ip_network("fd53::9"),), frozenset([key("other")]))
     assert check("allow: [{from: ada}]", (*ENTITIES[1:], other), {}, present).moved == ("ada",)
