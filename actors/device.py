@@ -70,6 +70,7 @@ class DeviceActor(Actor):
     ) -> None:
         super().__init__(runtime, mesh)
         self._ports = settings.ports
+        self._former_name = settings.former.interface if settings.former is not None else ""
         self._underlay = underlay
         config = self._config = settings.configured
         view = View(mesh, own, Members(), frozenset(), (), spec.listen_port, config.mtu, config.keepalive)
@@ -178,7 +179,7 @@ class DeviceActor(Actor):
         port, relays = state.listen_port, self._tunnels.port.can_pass_on
         taken = self._ports[0] if port != self._ports[0] else 0
         return [
-            m.DeviceReady(self.mesh, self._interface.name, backend.kind, port, taken, relays),
+            m.DeviceReady(self.mesh, self._interface.name, backend.kind, port, taken, relays, self._former_name),
             *self._planner.inherited_paths(),
         ]
 

@@ -30,7 +30,7 @@ from smeg.schedule import Schedule, act_until_settled
 STARTUP = 10.0
 """seconds after the start in which the meshes and their exits are still being found."""
 REPLY_TIMEOUT = 2.0
-"""seconds for which a command waits for the routes to an exit."""
+"""seconds for which a command waits for the routes of the meshes."""
 CHECK_EVERY = 30.0
 """seconds between two checks of the host. A change that the kernel reports is checked at once."""
 PAUSE_FACTOR = 20.0
@@ -63,6 +63,7 @@ class ExitActor(Actor):
         """The plan at the last check, without regard to the host's other networks."""
         self._check_at: float | None = None
         self._paused_until = 0.0
+        self._is_deferred = False
         self._deadline: float | None = None
         self._lift_failed: Problem | None = None
         self._failures: list[Problem] = []
@@ -134,7 +135,9 @@ class ExitActor(Actor):
             self.address.watch(self._watch.descriptors)
         # The guard comes first, because until then traffic leaves directly.
         found = [self._guard.keep(plan.guard, plan.attachments) if plan.guard is not None else None, plan.clash]
-        if now < self._startup_ends and mesh_interfaces() - self._planner.interfaces:
+        unknown = mesh_interfaces() - self._planner.interfaces - self._planner.former_interfaces
+        self._is_deferred = now < self._startup_ends and bool(unknown)
+        if self._is_deferred:
             # Packets still use the routes and filters of an earlier actor, which are not part of this plan yet.
             self._check_at = self._startup_ends
         else:
@@ -161,7 +164,7 @@ class ExitActor(Actor):
         """Answer the commands that have changed the settings. By now no packet can bypass an exit, unless the reply
         says so."""
         failure = self._lift_failed or self._reported.get(OPEN)
-        waits = failure is None and bool(self._waiting) and self._planner.awaits_exit()
+        waits = failure is None and bool(self._waiting) and (self._is_deferred or self._planner.awaits_exit())
         due = [ticket for ticket, timeout in self._waiting.items() if not waits or schedule.is_due(timeout)]
         for ticket in due:
             del self._waiting[ticket]

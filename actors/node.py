@@ -348,7 +348,8 @@ class Node(Actor):
 
     def _restart(self, role: ActorKind) -> Iterable[Message]:
         """An actor of the daemon has ended. Start it again, unless the configuration no longer wants it."""
-        if self._supervisor.is_shutting_down:
+        # Another change of the configuration may have started it already.
+        if self._supervisor.is_shutting_down or self._supervisor.addresses([(role, "")]):
             return []
         if role in OPTIONAL and role not in self._factory.cast.optional():
             self._supervisor.forget([(role, "")])

@@ -62,18 +62,21 @@ class Reloading:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         reloaded = switch(request.command, request.arguments)
         out = self._apply(reloaded, now, request)
-        return out if ActorKind.EXIT in reloaded.replaced else [*out, *self._confirm(request)]
+        return out if ActorKind.EXIT in reloaded.replaced else [*out, *self._confirm(request, now)]
 
-    def _confirm(self, request: m.Request) -> Iterable[Message]:
+    def _confirm(self, request: m.Request, now: float) -> Iterable[Message]:
         """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
         addresses = self._supervisor.addresses([(ActorKind.EXIT, "")])
+        if any(self._supervisor.awaiting(address.actor_id) for address in addresses):
+            # An earlier command is replacing the actor.
+            return self._supervisor.stop([(ActorKind.EXIT, "")], now, partial(self._replace, ActorKind.EXIT, request))
         for address in addresses:
             address.tell(request)
         return [] if addresses else [m.Reply(request.ticket, {})]
 
     def _replace(self, role: ActorKind, request: m.Request | None, now: float) -> Iterable[Message]:
         out = self._restart_actor(role)
-        return [*out, *self._confirm(request)] if request is not None and role is ActorKind.EXIT else out
+        return [*out, *self._confirm(request, now)] if request is not None and role is ActorKind.EXIT else out
 
     def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
         changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))

@@ -142,9 +142,15 @@ def mesh_range_or_none(text: str) -> str:
 def start_ipv4(ask: Ask, made: Mapping[str, Any], net: str | None = None) -> None:
     """Give the members of a new mesh IPv4 addresses in the network `net`, or `NONE`. The default is a network that this
     host does not use. `made` is the answer to `new-mesh`. Raises `LocalError`."""
-    if net != NONE:
-        mesh_id = made["mesh"]["id"]
+    if net == NONE:
+        return
+    mesh_id = made["mesh"]["id"]
+    try:
         set_ipv4(ask, mesh_id, net or _unused_range(mesh_id))
+    except LocalError as error:
+        # A daemon of release 1 or 2 has no IPv4, but it has made the mesh.
+        if net or error.problem.code != "unknown-command":
+            raise
 
 
 def _unused_range(mesh_id: str) -> str:
@@ -154,7 +160,7 @@ def _unused_range(mesh_id: str) -> str:
     from smeg.model.ipv4 import free_range, network_of
 
     usual, routed = network_of(mesh_id).network, routed_ipv4()
-    return str(free_range(routed) or NONE) if any(map(usual.overlaps, routed)) else str(usual)
+    return str(free_range(routed, mesh_id) or NONE) if any(map(usual.overlaps, routed)) else str(usual)
 
 
 @click.command()

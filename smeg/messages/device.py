@@ -46,6 +46,8 @@ class DeviceReady:
     """The port that was wanted but is in use by another program; 0 if the interface has the wanted port."""
     relays: bool = True
     """Whether this host can pass on encrypted packets between other members."""
+    former_interface: str = ""
+    """The interface with this node's former key, if there is one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,10 +74,13 @@ def read_range(text: str) -> IPv4Network:
     return network
 
 
-def free_range(taken: Collection[IPv4Network]) -> IPv4Network | None:
-    """A network that a mesh could have because it overlaps none of these."""
+def free_range(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
+    """A network that a mesh could have because it overlaps none of these. With the id of a mesh, the choice depends on
+    it, so that the meshes of one host get different ones."""
     ranges = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=_LENGTH))))
-    return next((network for network in ranges if not any(map(network.overlaps, taken))), None)
+    free = [network for network in ranges if not any(map(network.overlaps, taken))]
+    drawn = int.from_bytes(blake2b(mesh.encode(), digest_size=4).digest()) if mesh else 0
+    return free[drawn % len(free)] if free else None
 
 
 def is_private(network: IPv4Network) -> bool:

@@ -43,6 +43,8 @@ class HostPlanner:
         """The name of the exit that was used last."""
         self._members: dict[str, Members] = {}
         self._interfaces: dict[str, str] = {}
+        self.former_interfaces: set[str] = set()
+        """Interfaces with former keys. They have no part in any plan."""
         self._routes: dict[str, m.RoutesChanged] = {}
         self._has_devices: dict[str, bool] = {}
 
@@ -52,6 +54,7 @@ class HostPlanner:
                 self._members[mesh] = message.members
             case m.DeviceReady(mesh, interface):
                 self._interfaces[mesh] = interface
+                self.former_interfaces.add(message.former_interface)
             case m.StaticsServed(mesh):
                 self._has_devices[mesh] = bool(message.clients)
             case m.RoutesChanged(mesh):

@@ -110,6 +110,12 @@ def test_a_new_mesh_has_ipv4_unless_it_is_made_without(daemon: CannedDaemon) -> 
     assert sharing.mesh_range(signed["range"]) == signed["range"]
 
 
+def test_an_older_daemon_makes_a_mesh_without_ipv4(daemon: CannedDaemon) -> None:
+    daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
+    assert typed(daemon, "new-mesh", "home").exit_code == 0
+    assert typed(daemon, "new-mesh", "home", "--ipv4", "10.20.0.0/16").exit_code == 1
+
+
 def test_a_site_is_a_dns_label_however_it_is_written(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("a", "xn--zrich-kva"))
     assert typed(daemon, "share", OFFICE, "--site", "Zürich").exit_code == 0
