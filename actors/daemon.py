@@ -219,11 +219,11 @@ class ConfigUpdater:
         self._running = change.effective
         configure_logs(self._running.log_level, self._running.log_format)
         replaced = tuple(role for role, keys in KEYS_OF.items() if change.affects(*keys))
-        cast = self.attach_to(production(self._running, self._runtime))
-        return Reloaded(cast, change.at_once, change.restart, replaced)
+        environment = self.attach_to(production(self._running, self._runtime))
+        return Reloaded(environment, change.at_once, change.restart, replaced)
 
-    def attach_to(self, cast: ActorEnvironment) -> ActorEnvironment:
-        return replace(cast, reload=self, switch=self.switch)
+    def attach_to(self, environment: ActorEnvironment) -> ActorEnvironment:
+        return replace(environment, reload=self, switch=self.switch)
 
 
 def remove_later() -> None:
@@ -267,9 +267,9 @@ def serve(config: Config, read: Callable[[], Config] | None = None, only_removes
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    cast = production(config, runtime)
-    cast = ConfigUpdater(read, config, runtime).attach_to(cast) if read is not None else cast
-    node = Node(runtime, cast, events.put, only_removes)
+    environment = production(config, runtime)
+    environment = ConfigUpdater(read, config, runtime).attach_to(environment) if read is not None else environment
+    node = Node(runtime, environment, events.put, only_removes)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:

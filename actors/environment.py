@@ -71,7 +71,7 @@ def new_ledger(mesh: str) -> Ledger:
 class Reloaded:
     """The result of reading the configuration again."""
 
-    cast: ActorEnvironment
+    environment: ActorEnvironment
     at_once: tuple[str, ...]
     """The keys whose new values apply at once."""
     restart: tuple[str, ...]

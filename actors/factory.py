@@ -37,9 +37,9 @@ DEFAULT_GOSSIP_PORT = 51800
 class ActorFactory:
     """`Node` fills in the attributes as it learns them."""
 
-    def __init__(self, runtime: Runtime, cast: ActorEnvironment) -> None:
+    def __init__(self, runtime: Runtime, environment: ActorEnvironment) -> None:
         self._runtime = runtime
-        self.cast = cast
+        self.environment = environment
         self.keys: Keys | None = None
         """None until the store has read the keys."""
         self.gossip: m.GossipReady | None = None
@@ -62,14 +62,16 @@ class ActorFactory:
         return self.gossip or m.GossipReady(0, ())
 
     def make_daemon_actor(self, role: ActorKind) -> Actor:
-        runtime, cast = self._runtime, self.cast
+        runtime, environment = self._runtime, self.environment
         if role is ActorKind.STORE:
-            return StoreActor(runtime, cast.open_disk)
+            return StoreActor(runtime, environment.open_disk)
         if role is ActorKind.ROUTING:
-            return cast.routing(
-                runtime, "", RoutingTable(self._own, cast.settings.routes, runtime.wall, cast.verifier())
+            return environment.routing(
+                runtime, "", RoutingTable(self._own, environment.settings.routes, runtime.wall, environment.verifier())
             )
-        return {ActorKind.GOSSIP: cast.gossip, ActorKind.CONTROL: cast.control, **cast.optional()}[role](self._keys)
+        return {ActorKind.GOSSIP: environment.gossip, ActorKind.CONTROL: environment.control, **environment.optional()}[
+            role
+        ](self._keys)
 
     def make_mesh_actor(self, role: ActorKind, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
         """`others`: the meshes whose ports are taken."""
@@ -88,7 +90,7 @@ class ActorFactory:
         raise AssertionError(f"{role} is no actor of a mesh")
 
     def _device(self, entry: MeshEntry, others: Iterable[MeshEntry]) -> DeviceActor:
-        stored, settings, cast = entry.stored, self.cast.settings, self.cast
+        stored, settings, environment = entry.stored, self.environment.settings, self.environment
         configured = self._device_configured(stored)
         spec = InterfaceSpec(
             stored.interface,
@@ -102,7 +104,9 @@ class ActorFactory:
         # Another mesh may start before this interface has its port, and then tries a different one.
         entry.port = ports[0]
         device = DeviceSettings(ports, configured, settings.handshake_interval, stored.former, stored.worked)
-        return cast.device(self._runtime, stored.id, self._own, spec, device, cast.open_backend, cast.underlay())
+        return environment.device(
+            self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
+        )
 
     def configured(self, stored: StoredMesh) -> tuple[m.SelfConfigured, m.DeviceConfigured]:
         """The new settings for a mesh whose actors were started with other ones."""
@@ -113,7 +117,7 @@ class ActorFactory:
         return m.SelfConfigured(mesh, own.name, own.gossip, own.keepalive, own.provisional, own.role)
 
     def _device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
-        settings = self.cast.settings
+        settings = self.environment.settings
         variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": settings.name}
         return m.DeviceConfigured(
             stored.id,
@@ -128,28 +132,28 @@ class ActorFactory:
         )
 
     def _membership(self, stored: StoredMesh) -> Membership:
-        runtime, keys, interval = self._runtime, self._keys, self.cast.settings.repair_interval
-        ledger, random = self.cast.ledger(stored.id), runtime.random(f"membership@{stored.id}")
+        runtime, keys, interval = self._runtime, self._keys, self.environment.settings.repair_interval
+        ledger, random = self.environment.ledger(stored.id), runtime.random(f"membership@{stored.id}")
         return Membership(
             stored.id, self._own, keys.identity, keys.curve, ledger, random, runtime.wall, interval, stored.documents
         )
 
     def _heartbeat(self, mesh: str) -> Heartbeat:
-        settings = self.cast.settings
+        settings = self.environment.settings
         detection = Detection(
             settings.heartbeat_interval, settings.suspect_after, settings.restart_grace, settings.fast_detection
         )
         return Heartbeat(mesh, self._own, detection, self._runtime.random(f"heartbeat@{mesh}"))
 
     def _paths(self, mesh: str) -> PathsActor:
-        runtime, identity, cast = self._runtime, self._keys.identity, self.cast
-        random, preshared = runtime.random(f"paths@{mesh}"), cast.settings.preshared_keys
-        core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, cast.ml_kem)
+        runtime, identity, environment = self._runtime, self._keys.identity, self.environment
+        random, preshared = runtime.random(f"paths@{mesh}"), environment.settings.preshared_keys
+        core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
     def _mesh(self, entry: MeshEntry) -> Mesh:
         runtime, stored = self._runtime, entry.stored
-        verifier, random = self.cast.verifier(), runtime.random(f"mesh@{stored.id}")
+        verifier, random = self.environment.verifier(), runtime.random(f"mesh@{stored.id}")
         return Mesh(
             stored,
             entry.origin,
@@ -163,13 +167,13 @@ class ActorFactory:
         )
 
     def _mesh_settings(self) -> MeshSettings:
-        settings = self.cast.settings
+        settings = self.environment.settings
         asks = settings.ip_discovery == "peers" and not settings.public_endpoints
         found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks else ()), *self._gossip.addresses))
         public = settings.public_endpoints or found
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         # Either no other member has said where it sees this host, or the router may still open ports.
-        provisional = (asks and not self.seen) or self.cast.port_mapping is not None
+        provisional = (asks and not self.seen) or self.environment.port_mapping is not None
         role = RoleSetting(settings.role)
         if role is RoleSetting.AUTO and settings.routes.leads_on:
             # A client forwards nothing, but this node is configured to forward packets.
@@ -185,7 +189,7 @@ class ActorFactory:
         in use."""
         former = _former_port(stored)
         own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
-        base = self.cast.settings.wireguard_port
+        base = self.environment.settings.wireguard_port
         taken = {former, *own}
         for other in others:
             if other.stored.id != stored.id:

@@ -85,7 +85,7 @@ class Node(Actor):
     def __init__(
         self,
         runtime: Runtime,
-        cast: ActorEnvironment,
+        environment: ActorEnvironment,
         finished: Callable[[Problem | None], None],
         clean_up_only: bool = False,
     ) -> None:
@@ -93,7 +93,7 @@ class Node(Actor):
         super().__init__(runtime)
         self._finished = finished
         self._clean_up_only = clean_up_only
-        self._factory = ActorFactory(runtime, cast)
+        self._factory = ActorFactory(runtime, environment)
         self._supervisor = Supervisor(runtime, self.address)
         self._meshes = Meshes(runtime)
         self._mesh_supervision = MeshSupervision(
@@ -179,7 +179,7 @@ class Node(Actor):
             case m.Reload():
                 return self._reloading.reload(None, now)
             case m.Shutdown(stays):
-                if stays is m.Stays.TUNNELS and self._factory.cast.settings.hooks.any_at_end:
+                if stays is m.Stays.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
                     # Hooks for the end have to run before the daemon ends, and they only run when the interfaces are
                     # removed.
                     stays = m.Stays.NOTHING
@@ -208,7 +208,7 @@ class Node(Actor):
             self._supervisor.add_problem(problem, now + DAY if problem.code == "database-damaged" else inf)
         for ended in loaded.ended:
             self._mesh_supervision.show_ended(ended, now)
-        for role in (ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.cast.optional()):
+        for role in (ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional()):
             self._start_daemon_actor(role)
         return self._publish()
 
@@ -245,12 +245,12 @@ class Node(Actor):
         self._reloading.warn_of_unused()
         for entry in self._meshes.values():
             self._mesh_supervision.start(entry)
-        self._factory.cast.notify_ready([entry.stored.interface for entry in self._meshes.values()])
+        self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
         early, self._early_requests = self._early_requests, []
         return [*self._publish(), *(reply for request in early for reply in self._request(request, self.runtime.now()))]
 
     def _check_may_create(self) -> None:
-        if self._factory.cast.settings.role in ("client", "metered"):
+        if self._factory.environment.settings.role in ("client", "metered"):
             hint = "create the mesh on a peer, then join it from this node"
             raise LocalError(
                 "client-founds", "this node is a client, so others could not connect to it to join its mesh", hint
@@ -272,7 +272,7 @@ class Node(Actor):
                     self._check_may_create()
                     name = str(request.arguments.get("name", ""))
                     return self._begin_mesh(
-                        self._meshes.create(name, keys, request.ticket, self._factory.cast.routed())
+                        self._meshes.create(name, keys, request.ticket, self._factory.environment.routed())
                     )
                 case "join-mesh":
                     token = str(request.arguments.get("token", ""))
@@ -351,7 +351,7 @@ class Node(Actor):
         # Another change of the configuration may have started it already.
         if self._supervisor.is_shutting_down or self._supervisor.addresses([(role, "")]):
             return []
-        if role in OPTIONAL and role not in self._factory.cast.optional():
+        if role in OPTIONAL and role not in self._factory.environment.optional():
             self._supervisor.forget([(role, "")])
         else:
             self._start_daemon_actor(role)
@@ -368,7 +368,7 @@ class Node(Actor):
     def _stop_stage(self, number: int, problem: Problem | None, now: float, stays: m.Stays) -> Iterable[Message]:
         if number == len(STAGES):
             if stays is m.Stays.TUNNELS and self._meshes:
-                self._factory.cast.remove_later()
+                self._factory.environment.remove_later()
             self._finished(problem)
             self.address.tell(m.Stop())
             return []

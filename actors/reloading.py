@@ -57,7 +57,7 @@ class Reloading:
 
     def switch(self, request: m.Request, now: float) -> Iterable[Message]:
         """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
-        switch = self._factory.cast.switch
+        switch = self._factory.environment.switch
         if switch is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         reloaded = switch(request.command, request.arguments)
@@ -87,12 +87,12 @@ class Reloading:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
         the name is misspelt."""
         meshes = {mesh: entry.stored.name for mesh, entry in self._meshes.items()}
-        for name in without_mesh(self._factory.cast.settings.routes.meshes, meshes):
+        for name in without_mesh(self._factory.environment.settings.routes.meshes, meshes):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
 
     def _read(self) -> Reloaded:
-        reload = self._factory.cast.reload
+        reload = self._factory.environment.reload
         if reload is None:
             hint = "create one with `smeg-cli config init`, and restart smeg-node with --config"
             raise LocalError("no-configuration", "smeg-node was started without a configuration file", hint)
@@ -109,9 +109,9 @@ class Reloading:
 
     def _reconfigure(self, reloaded: Reloaded, request: m.Request | None, now: float) -> Iterable[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
-        self._factory.cast = reloaded.cast
+        self._factory.environment = reloaded.environment
         self.warn_of_unused()
-        settings = reloaded.cast.settings
+        settings = reloaded.environment.settings
         out: list[Message] = [m.Reconfigured(settings.name, settings.keepalive, settings.routes)]
         out.append(m.ListenAt(*settings.listen))
         for entry in self._meshes.values():

@@ -21,6 +21,8 @@ MAX_REQUEST = 1024 * 1024
 """bytes."""
 MAX_REPLY = 16 * 1024 * 1024
 """bytes."""
+TOKEN_HOURS = 24
+"""How long a token from `invite` is valid by default."""
 VIEWING = frozenset(
     {
         *("converge", "events", "exits", "list-meshes", "members", "metrics", "plan"),

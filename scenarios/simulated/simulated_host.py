@@ -145,15 +145,15 @@ class SimulatedHost(Host):
         if not planned:
             self._device = NoDevice
 
-    def _cast(self, settings: Mapping[str, Any]) -> ActorEnvironment:
-        cast = super()._cast(settings)
-        cast = replace(cast, ledger=self._ledger, prober=self._prober if self.behind else None)
-        cast = replace(cast, rules=self._rules if self.has_rules else None)
+    def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
+        environment = super()._environment(settings)
+        environment = replace(environment, ledger=self._ledger, prober=self._prober if self.behind else None)
+        environment = replace(environment, rules=self._rules if self.has_rules else None)
         if self.site_and_wireguard is None:
-            return cast
+            return environment
         site = self.site_and_wireguard[0]
         internet = self.site_and_wireguard[1].internet
-        return replace(cast, underlay=lambda: InternetUnderlay(site, internet))
+        return replace(environment, underlay=lambda: InternetUnderlay(site, internet))
 
     def place_at(self, site: Site, wireguard: WireGuard) -> None:
         """Put the host into these networks, and give it tunnels that pass NATs and firewalls."""

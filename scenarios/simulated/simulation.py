@@ -63,13 +63,13 @@ class Host:
     def start(self, **settings: Any) -> None:
         """Start the daemon. `settings` are fields of `Settings`."""
         self.ended.clear()
-        cast = self._cast({**self.world.settings, **settings})
-        self._settings = cast.settings
-        node = Node(self._runtime, cast, self.ended.append)
+        environment = self._environment({**self.world.settings, **settings})
+        self._settings = environment.settings
+        node = Node(self._runtime, environment, self.ended.append)
         self._node = self._runtime.start(node)
         node.open()
 
-    def _cast(self, settings: Mapping[str, Any]) -> ActorEnvironment:
+    def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
         return ActorEnvironment(
             Settings(self.called, **settings),

@@ -56,7 +56,7 @@ class WireGuard:
         self.devices: dict[str, dict[int, CarriedDevice]] = {name: {} for name in internet.sites}
         """By host and port."""
         self.numbers = count(1)
-        self.reading: frozenset[str] = frozenset()
+        self.decrypting_relays: frozenset[str] = frozenset()
         """Hosts that relay only what they decrypt."""
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
@@ -182,7 +182,7 @@ class CarriedDevice(DryRunBackend):
                 self._wireguard.relays = tuple(each.place for each in via[1:])
                 return (other, other.tunnels[self.key], arrived[2]) if self.key in other.tunnels else None
             # A relay passes on packets between its peers.
-            relays = {key, self.key} <= other.tunnels.keys() and other.place not in self._wireguard.reading
+            relays = {key, self.key} <= other.tunnels.keys() and other.place not in self._wireguard.decrypting_relays
             at, to = other, other.tunnels[key].endpoint if relays else None
         return None
 

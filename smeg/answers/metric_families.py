@@ -1,7 +1,8 @@
 """The names of all metrics, by the conventions of Prometheus, with their meanings, units and labels.
 
-A new metric needs a row here and a `page.add` in `metrics.py`. The table in `docs/metrics.md` is the output of `table`.
-A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
+A new metric needs a row here and a `page.add` in `metrics.py`, where events are also counted. The table in
+`docs/metrics.md` is the output of `table`. A label has few values, such as a mesh, a role or a reason. It is never a
+member or an address.
 """
 
 from __future__ import annotations

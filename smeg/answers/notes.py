@@ -107,11 +107,11 @@ def _relays_can_read(view: MeshView) -> list[Problem]:
     readable = Relays(table, view.pruned).decrypted_members() if table.rings.clients else frozenset[NodeKey]()
     if not readable:
         return []
-    older = [key for key in readable if key in table.reading]
+    older = [key for key in readable if key in table.decrypting_relays]
     if len(older) == len(readable):
         message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
         return [Problem("relays-can-read", message, "install this version of smegmesh there, or evict these members")]
-    unable = [key for key in table.rings.peers if key in table.reading and key not in view.pruned]
+    unable = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
     message = f"relays in {view.name} can read the packets of clients, because of {_names(view, unable)}"
     hint = "install this version of smegmesh there, and give containers the capability NET_RAW"
     return [Problem("relays-can-read", message, hint)]

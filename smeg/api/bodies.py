@@ -29,6 +29,7 @@ from smeg.local.mesh_rules import LONGEST_TRIAL
 from smeg.model.new_keys import MAX_OVERLAP
 from smeg.model.static_clients import MOST
 from smeg.model.tags import MOST as MOST_TAGS
+from smeg.requests import TOKEN_HOURS
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 
 MAX_PREFIXES = 64
@@ -73,7 +74,7 @@ class Inviting(Rights):
         1, description="How many nodes may join with it.", examples=[1]
     )
     expires: Annotated[int, Field(ge=1, le=10 * 365 * 86400), DURATION] = Field(
-        86400, description="seconds, or a duration like `24h`", examples=[3600]
+        TOKEN_HOURS * 3600, description="seconds, or a duration like `24h`", examples=[3600]
     )
 
 

@@ -19,6 +19,7 @@ from smeg.cli.settings import CliSettings, default_socket
 from smeg.cli.tables import rows_of
 from smeg.cli.tokens import read_token
 from smeg.errors import LocalError, RemoteError
+from smeg.requests import TOKEN_HOURS
 
 if TYPE_CHECKING:
     from smeg.local.codes import Code
@@ -27,7 +28,7 @@ JOIN_TIMEOUT = 60.0
 """seconds. The daemon gives up earlier, and reports the reason."""
 CODE_SECONDS = 600
 """seconds for which a code is valid."""
-_TOKEN_SECONDS = 3600
+_CODE_TOKEN_SECONDS = 3600
 """seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
 minutes."""
 _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
@@ -41,7 +42,11 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
 @click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
 @click.option("--uses", type=Whole(1), default=1, show_default=True, help="How many nodes can join with the token.")
 @click.option(
-    "--expires", type=duration, default="24h", show_default=True, help="How long the token works, such as 10m or 7d."
+    "--expires",
+    type=duration,
+    default=f"{TOKEN_HOURS}h",
+    show_default=True,
+    help="How long the token works, such as 10m or 7d.",
 )
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
               help="With client, the new node can only be a client.")  # fmt: skip
@@ -121,7 +126,7 @@ def new_code(ask: Ask, mesh: str, rights: Mapping[str, Any], control: Path | Non
     from smeg.edges.serving.control_group import group_of
     from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
 
-    token = _new_token(ask, {"mesh": mesh, "uses": 1, "expires": _TOKEN_SECONDS, **rights})
+    token = _new_token(ask, {"mesh": mesh, "uses": 1, "expires": _CODE_TOKEN_SECONDS, **rights})
     rows = rows_of(ask("members", {"mesh": mesh}), "members")
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
@@ -145,7 +150,7 @@ def _uses_port_mapping(ask: Ask) -> bool:
 
 def may_belong_to_code(token: Mapping[str, Any]) -> bool:
     """Whether a row of `list-tokens` may be the token behind a short code."""
-    return bool(token["uses"] == 1 and token["expires"] - token["made"] <= _TOKEN_SECONDS)
+    return bool(token["uses"] == 1 and token["expires"] - token["made"] <= _CODE_TOKEN_SECONDS)
 
 
 def private_address_note(ask: Ask, code: Code) -> str:

@@ -91,7 +91,7 @@ class View:
         if own is not None and own.role is Role.CLIENT:
             return Need(False, False)
         # Packets in tunnels between other members are passed on as they come, and need no forwarding.
-        decrypts = (relays or bool(self.members.rings.clients)) and bool(self.members.reading)
+        decrypts = (relays or bool(self.members.rings.clients)) and bool(self.members.decrypting_relays)
         return Need(bridges or decrypts or bool(self.statics), leads_beyond, self.behind)
 
 

@@ -45,8 +45,8 @@ def paths(
         to = to if own_relays is not None else {key: key for key in direct}
     else:
         others = {key: hop for key, hop in agreed.items() if key != hop and key in to and hop in to}
-        to |= {key: hop for key, hop in others.items() if hop in members.reading}
-        relayed = {key: hop for key, hop in others.items() if hop not in members.reading}
+        to |= {key: hop for key, hop in others.items() if hop in members.decrypting_relays}
+        relayed = {key: hop for key, hop in others.items() if hop not in members.decrypting_relays}
         for key in members.rings.clients:
             their_relays = relays.of(members[key])
             # A spare relay that reaches the client's relay only through others has lost UDP. So its tunnel with the

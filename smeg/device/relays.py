@@ -78,7 +78,7 @@ class Relays:
         self._members = members
         self._dead = dead
         self._unable = dead | down if down and self._leaves_peers(dead | down) else dead
-        avoided = self._unable | members.reading if members.reading else self._unable
+        avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
         self.avoided = avoided if self._leaves_peers(avoided) else self._unable
         """The members that relay for nobody, or only for clients that name them."""
 
@@ -92,17 +92,17 @@ class Relays:
     def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay can
         do nothing else."""
-        reading, member = self._members.reading, self._members.get(key)
-        if not reading or member is None:
+        decrypting, member = self._members.decrypting_relays, self._members.get(key)
+        if not decrypting or member is None:
             return False
         if member.record.protocol < END_TO_END_SINCE:
             return True
         own_relays = self.of(member) if member.role is Role.CLIENT else None
-        return own_relays is not None and own_relays.relay in reading
+        return own_relays is not None and own_relays.relay in decrypting
 
     def decrypted_members(self) -> frozenset[NodeKey]:
         """All members whose packets relays decrypt."""
-        return frozenset(filter(self.is_decrypted, self._members)) if self._members.reading else frozenset()
+        return frozenset(filter(self.is_decrypted, self._members)) if self._members.decrypting_relays else frozenset()
 
 
 def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozenset[NodeKey]:

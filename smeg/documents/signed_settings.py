@@ -39,7 +39,10 @@ class Setting:
 def seal_setting(
     mesh: str, name: str, version: int, value: bytes, by: Document, seed: Secret, at: int
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `LONGEST` bytes."""
+    """Sign a version of a setting. The value has at most `LONGEST` bytes.
+
+    Each part has the format of an eviction of a node that does not exist. So older releases store it and pass it on.
+    """
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):

@@ -36,6 +36,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.model import ipv4
 from smeg.model.stored import StoredMesh
+from smeg.requests import TOKEN_HOURS
 
 LIFETIME = 10 * 365 * 24 * 3600
 """seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
@@ -169,7 +170,7 @@ class Authority:
         admin, seed = self.admin()
         check_clock(self.wall())
         uses = integer_argument(arguments, "uses", 1, 1, MAX_USES)
-        lifetime = integer_argument(arguments, "expires", 24 * 3600, 1, LIFETIME)
+        lifetime = integer_argument(arguments, "expires", TOKEN_HOURS * 3600, 1, LIFETIME)
         try:
             role = Role(arguments.get("role", "peer"))
             prefixes = tuple(ipv4.read(str(prefix)) for prefix in arguments.get("prefixes") or ())

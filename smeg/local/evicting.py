@@ -178,9 +178,9 @@ def effects_of_evicting(
 ) -> EvictionEffects:
     """The effects on the others if only `target` is evicted."""
     everybody = {**members, **quarantined}
-    # A node has several standings if an admin has renewed its certificate. The members that it had admitted before
-    # depend on the old one.
-    standings = {
+    # A node has several certified_nodes if an admin has renewed its certificate. The members that it had admitted
+    # before depend on the old one.
+    certified_nodes = {
         certified.credential: certified
         for member in everybody.values()
         for certified in member.certified.with_ancestors()
@@ -193,13 +193,14 @@ def effects_of_evicting(
     def is_trusted(certified: CertifiedNode) -> bool:
         return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
 
-    kept = {each.node for each in standings.values() if each.countersigner == target.key and is_trusted(each)}
+    kept = {each.node for each in certified_nodes.values() if each.countersigner == target.key and is_trusted(each)}
     # The eviction of a quarantined node makes room for others in quarantine. Any other eviction must release nobody.
     held_back = {} if target.key in quarantined else quarantined
     same_invite = {
         each.node
-        for each in standings.values()
-        if each.invite == invite is not None
+        for each in certified_nodes.values()
+        if invite is not None
+        and each.invite == invite
         and each.node != target.key
         and each.node not in held_back
         and not depends_on_target(each)

@@ -101,10 +101,10 @@ class Invitations:
         users = self._current_users().get(invite, [])
         # Nodes that have left are listed, too, because the credentials of the members that they admitted depend on
         # theirs.
-        standings = (
+        certified_nodes = (
             each for member in self._directory.everybody().values() for each in member.certified.with_ancestors()
         )
-        staying = {member.key for member in users} | {each.node for each in standings if each.invite == invite}
+        staying = {member.key for member in users} | {each.node for each in certified_nodes if each.invite == invite}
         answer = {"id": _token_id(invite), "used_by": sorted(member.record.name for member in users)}
         return self._saving.save_as_admin(self._sign_end(invite, staying), now, m.Reply(request.ticket, answer))
 

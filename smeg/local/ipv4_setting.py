@@ -13,11 +13,11 @@ COMMAND = "set-ipv4"
 
 
 def set_ipv4(
-    mesh: str, wanted: str, neighbours: MemberDirectory, authority: Authority
+    mesh: str, wanted: str, directory: MemberDirectory, authority: Authority
 ) -> tuple[tuple[bytes, ...], dict[str, Any]]:
     """The documents to publish, and the answer. There are no documents if nothing changes. `wanted` is a network,
     `NONE`, or empty for the network that the mesh has already. Raises `LocalError`."""
-    now = network_of(mesh, neighbours.evicts.values())
+    now = network_of(mesh, directory.evicts.values())
     try:
         network = read_range(wanted) if wanted not in ("", NONE) else now.network
     except ValueError as error:
@@ -28,4 +28,4 @@ def set_ipv4(
     if (now.network, now.for_all) == (network, for_all):
         return (), answer
     value = str(network) if for_all else NONE
-    return authority.set(SETTING, value.encode(), neighbours.settings().get(SETTING)), answer
+    return authority.set(SETTING, value.encode(), directory.settings().get(SETTING)), answer

@@ -29,8 +29,8 @@ Signed = tuple[tuple[bytes, ...], dict[str, Any]]
 class MeshRules:
     """`wall` gives seconds since 1970."""
 
-    def __init__(self, neighbours: MemberDirectory, authority: Authority, wall: Callable[[], int]) -> None:
-        self._neighbours = neighbours
+    def __init__(self, directory: MemberDirectory, authority: Authority, wall: Callable[[], int]) -> None:
+        self._directory = directory
         self._authority = authority
         self._wall = wall
         self._undone = 0
@@ -70,13 +70,13 @@ class MeshRules:
     def _changed_by_others(self, version: int | None) -> bool:
         """Whether other admins have signed rules after this version. Without a version, whether they have signed the
         present ones."""
-        known = versions(self._neighbours.evicts.values()).get(SETTING, [])
+        known = versions(self._directory.evicts.values()).get(SETTING, [])
         later = known[:1] if version is None else [each for each in known if each.version > version]
         return any(not self._is_own(each) for each in later)
 
     def _former(self) -> SignedRules:
         """The rules before those on trial. No other rules can be applied during a trial, so these were no trial."""
-        _, *earlier = versions(self._neighbours.evicts.values())[SETTING]
+        _, *earlier = versions(self._directory.evicts.values())[SETTING]
         return replace(rules_of(earlier[0] if earlier else None), until=0)
 
     def _sign(self, rules: SignedRules, present: Setting | None) -> Signed:
@@ -87,7 +87,7 @@ class MeshRules:
         return self._authority.set(SETTING, value, present), {"version": version, "trial_until": rules.until or None}
 
     def _present(self) -> Setting | None:
-        return self._neighbours.settings().get(SETTING)
+        return self._directory.settings().get(SETTING)
 
     def act(self, schedule: Schedule) -> Iterator[tuple[bytes, ...]]:
         """The documents that bring the former rules back, if the time of a trial is over. Other admins do so, too, but
@@ -103,5 +103,5 @@ class MeshRules:
 
     def _is_own(self, setting: Setting) -> bool:
         """Whether this node has signed a setting."""
-        issuer = self._neighbours.issuers.get(setting.by)
+        issuer = self._directory.issuers.get(setting.by)
         return issuer is not None and self._authority.is_admin() and issuer.key == self._authority.admin()[0].key

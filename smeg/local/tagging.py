@@ -11,8 +11,8 @@ from smeg.model.tags import checked, of_invitation, of_member, tags_of, value
 
 
 class Tagging:
-    def __init__(self, neighbours: MemberDirectory, authority: Authority) -> None:
-        self._neighbours = neighbours
+    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
+        self._directory = directory
         self._authority = authority
 
     def invite(self, invite: bytes, tags: Iterable[object]) -> tuple[bytes, ...]:
@@ -24,7 +24,7 @@ class Tagging:
     def change(self, member: Member, tags: Iterable[object], revoke: bool) -> tuple[tuple[bytes, ...], list[str]]:
         """The documents that give tags to a member, or take them away, and all tags that it has then. Raises
         `LocalError`."""
-        settings = self._neighbours.settings()
+        settings = self._directory.settings()
         before, named = tags_of(member, settings), checked(tags)
         after = checked(before - named if revoke else before | named)
         if after == before:

@@ -86,7 +86,7 @@ class Admission:
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
         """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises
         `RemoteError`."""
-        own = self._own_standing()
+        own = self._own_certified()
         attached: dict[bytes, Certificate] = {}
         certificate: NodeCertificate | None = None
         for raw in documents:
@@ -112,7 +112,7 @@ class Admission:
         assert isinstance(countersignature, Countersignature)
         return self._chain.establish(signed.hash, {**attached, signed.hash: countersignature})
 
-    def _own_standing(self) -> CertifiedNode:
+    def _own_certified(self) -> CertifiedNode:
         certified = self._chain.certified(self.credential) if self.credential else None
         if certified is None or self._roster.get(certified.node) is None:
             raise RemoteError("not-a-member", "the node that was asked is not a member itself", "ask another member")

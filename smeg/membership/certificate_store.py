@@ -32,13 +32,13 @@ UNENDED = 12 * 3600
 
 
 class CertificateStore:
-    __slots__ = ("_credentials", "_issuers", "_standings", "_undrained", "_verifier", "mesh")
+    __slots__ = ("_certified_nodes", "_credentials", "_issuers", "_undrained", "_verifier", "mesh")
 
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self._verifier = verifier
         self._issuers: Map[bytes, AdminCertificate | InviteCertificate] = Map()
-        self._standings: Map[bytes, CertifiedNode] = Map()
+        self._certified_nodes: Map[bytes, CertifiedNode] = Map()
         """By the hash of the credential."""
         self._credentials: Map[bytes, bytes] = Map()
         """Hash of a countersigned node certificate → hash of its countersignature, the lowest if there are several."""
@@ -48,15 +48,15 @@ class CertificateStore:
     def fork(self) -> Self:
         """Make another store with the same content, which changes on its own."""
         made = type(self)(self.mesh, self._verifier)
-        made._issuers, made._standings = self._issuers, self._standings
+        made._issuers, made._certified_nodes = self._issuers, self._certified_nodes
         made._credentials, made._undrained = self._credentials, dict(self._undrained)
         return made
 
     def __contains__(self, certificate: bytes) -> bool:
-        return certificate in self._issuers or certificate in self._standings or certificate in self._credentials
+        return certificate in self._issuers or certificate in self._certified_nodes or certificate in self._credentials
 
     def __len__(self) -> int:
-        return len(self._issuers) + len(self._standings) + len(self._credentials)
+        return len(self._issuers) + len(self._certified_nodes) + len(self._credentials)
 
     def certificate(self, certificate: bytes) -> Certificate | None:
         """The certificate with this hash. Unless it is an issuer's, it is unpacked and parsed again each time."""
@@ -77,13 +77,13 @@ class CertificateStore:
     @property
     def credentials(self) -> Map[bytes, CertifiedNode]:
         """The standing that each credential proves, by the hash of the credential."""
-        return self._standings
+        return self._certified_nodes
 
     def credential_of(self, certificate: bytes) -> CertifiedNode | None:
         """The standing that a countersignature of this node certificate proves, if there is one. Of several
         countersignatures, the one with the lowest hash is used."""
         found = self._credentials.get(certificate)
-        return None if found is None else self._standings[found]
+        return None if found is None else self._certified_nodes[found]
 
     def users(self, invite: bytes) -> frozenset[NodeKey]:
         """All nodes that a peer has ever let in with this invite, as far as this store knows. Looks at all
@@ -91,14 +91,14 @@ class CertificateStore:
         return frozenset(certified.node for certified in self.standings_by_invite(invite))
 
     def standings_by_invite(self, invite: bytes) -> Iterator[CertifiedNode]:
-        """The standings of the nodes that came in with this invite."""
-        return (certified for certified in self._standings.values() if certified.joined_with == invite)
+        """The certified_nodes of the nodes that came in with this invite."""
+        return (certified for certified in self._certified_nodes.values() if certified.joined_with == invite)
 
     def descendants(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
         """All nodes that one of `nodes` has ever let in, all nodes that these have let in, and so on. Looks at all
         credentials."""
         admitted: defaultdict[NodeKey, list[NodeKey]] = defaultdict(list)
-        for certified in self._standings.values():
+        for certified in self._certified_nodes.values():
             if certified.parent is not None:
                 admitted[certified.parent.node].append(certified.node)
         found: set[NodeKey] = set()
@@ -116,9 +116,9 @@ class CertificateStore:
         A credential stays if another one rests on it. Looks at all credentials.
         """
         gone: list[bytes] = []
-        certified = self._standings.get(credential)
+        certified = self._certified_nodes.get(credential)
         while certified is not None and not in_use(certified):
-            above = (other.parent for other in self._standings.values())
+            above = (other.parent for other in self._certified_nodes.values())
             if any(other is not None and other.credential == credential for other in above):
                 break
             gone += self._delete(certified)
@@ -130,7 +130,7 @@ class CertificateStore:
         """Drop a credential and all that rest on it. Returns the dropped ones. Looks at all credentials."""
         found = [
             certified
-            for certified in self._standings.values()
+            for certified in self._certified_nodes.values()
             if any(at.credential == credential for at in certified.with_ancestors())
         ]
         for certified in found:
@@ -140,8 +140,10 @@ class CertificateStore:
 
     def _delete(self, certified: CertifiedNode) -> list[bytes]:
         """Drop one credential. Returns the hashes of the documents that are not needed any more."""
-        self._standings = self._standings.delete(certified.credential)
-        same_certificate = [key for key, other in self._standings.items() if other.certificate == certified.certificate]
+        self._certified_nodes = self._certified_nodes.delete(certified.credential)
+        same_certificate = [
+            key for key, other in self._certified_nodes.items() if other.certificate == certified.certificate
+        ]
         if certified.parent is None:
             return [certified.credential]
         if same_certificate:
@@ -155,7 +157,7 @@ class CertificateStore:
 
         `ended` are the hashes of the invites that an admin has ended. The others are kept for `UNENDED` seconds longer.
         """
-        used = {certified.joined_with for certified in self._standings.values()}
+        used = {certified.joined_with for certified in self._certified_nodes.values()}
         gone = [
             key
             for key, issuer in self._issuers.items()
@@ -169,7 +171,7 @@ class CertificateStore:
 
     def documents(self) -> list[bytes]:
         """All raw documents, ancestors before descendants."""
-        return self.ancestry(sorted((*self._issuers, *self._standings)))
+        return self.ancestry(sorted((*self._issuers, *self._certified_nodes)))
 
     def drain(self) -> list[bytes]:
         """The raw documents that were stored since the last call, ancestors before descendants."""
@@ -178,11 +180,11 @@ class CertificateStore:
 
     def certified(self, credential: bytes) -> CertifiedNode | None:
         """The standing that a credential proves, if the credential is stored."""
-        return self._standings.get(credential)
+        return self._certified_nodes.get(credential)
 
     def lineage(self, credential: bytes) -> list[bytes]:
         """The raw documents that are needed to verify this credential if the countersigner's chain is known already."""
-        certified = self._standings[credential]
+        certified = self._certified_nodes[credential]
         issuers = self.lineage_of_certificate(certified.invite or certified.admin)
         return [*issuers, *self._unpack(certified)]
 
@@ -215,7 +217,7 @@ class CertificateStore:
         certificates: set[bytes] = set()
         stack = list(credentials)[::-1]
         while stack:
-            certified = self._standings.get(stack[-1])
+            certified = self._certified_nodes.get(stack[-1])
             absent = [above for above in self._above(stack[-1], certified) if above not in found]
             if absent:
                 stack.extend(absent)
@@ -243,8 +245,8 @@ class CertificateStore:
             return issuer.document.raw
         credential = self._credentials.get(certificate)
         if credential is not None:
-            return self._unpack(self._standings[credential])[0]
-        return self._unpack(self._standings[certificate])[-1]
+            return self._unpack(self._certified_nodes[credential])[0]
+        return self._unpack(self._certified_nodes[certificate])[-1]
 
     def _unpack(self, certified: CertifiedNode) -> tuple[bytes, ...]:
         return certificates(certified, self.mesh)
@@ -257,7 +259,7 @@ class CertificateStore:
         """Store a standing. `certificates` are the node certificate and, if there is one, its countersignature."""
         packed = pack([certificate.document.raw for certificate in certificates], self.mesh, _values(certified))
         certified = replace(certified, packed=packed)
-        self._standings = self._standings.set(certified.credential, certified)
+        self._certified_nodes = self._certified_nodes.set(certified.credential, certified)
         for certificate in certificates:
             if certificate.document.hash not in self._credentials:
                 self._undrained[certificate.document.hash] = certificate.document.raw

@@ -67,7 +67,7 @@ class Chain(CertificateStore):
 
         Raises `MissingDocuments`, or `RemoteError` if something in the chain is wrong.
         """
-        known = self._standings.get(credential)
+        known = self._certified_nodes.get(credential)
         if known is not None:
             return known
         try:
@@ -76,7 +76,7 @@ class Chain(CertificateStore):
             # Anybody who has a token can make any number of node certificates. So none is kept without a
             # countersignature.
             self._awaiting_countersignature.clear()
-        certified = self._standings.get(credential)
+        certified = self._certified_nodes.get(credential)
         if certified is None:
             raise RemoteError("no-credential", "the node certificate has no countersignature by a peer")
         return certified
@@ -161,7 +161,7 @@ class Chain(CertificateStore):
                     raise RemoteError("malformed", "neither an admin nor an invitation issued this node certificate")
                 self._check_node(certificate, issuer)
                 if isinstance(issuer, AdminCertificate):
-                    self._store(_standing(certificate, key, issuer.document.hash, None, None), certificate)
+                    self._store(_certified(certificate, key, issuer.document.hash, None, None), certificate)
                 else:
                     self._awaiting_countersignature[key] = certificate
             case Countersignature():
@@ -174,7 +174,7 @@ class Chain(CertificateStore):
     def _store_countersigned(self, countersignature: Countersignature) -> None:
         named = countersignature.certificate
         certificate = self._awaiting_countersignature.get(named) or self.certificate(named)
-        by = self._standings.get(countersignature.by)
+        by = self._certified_nodes.get(countersignature.by)
         if not isinstance(certificate, NodeCertificate) or by is None:
             raise RemoteError("malformed", "the countersignature lacks a certificate or a credential")
         invite = self._issuers[certificate.issuer]
@@ -188,7 +188,7 @@ class Chain(CertificateStore):
             raise RemoteError("token-expired", "the countersignature was made after the invitation had expired")
         self._check_signature(countersignature, by.node)
         key, invitation = countersignature.document.hash, invite.document.hash
-        certified = _standing(certificate, key, invite.issuer, invitation, by)
+        certified = _certified(certificate, key, invite.issuer, invitation, by)
         count = self._credentials_per_invite.get(invitation, 0)
         if count >= 2 * invite.uses + USES_SLACK and not self.is_confirmed(certified.node):
             count = self._make_room(certified, invite)
@@ -200,7 +200,7 @@ class Chain(CertificateStore):
 
         Raises `RemoteError` if the new credential would be the last.
         """
-        stored = [each for each in self._standings.values() if each.invite == new.invite]
+        stored = [each for each in self._certified_nodes.values() if each.invite == new.invite]
         unconfirmed = [each for each in stored if not self.is_confirmed(each.node)]
         if len(unconfirmed) < 2 * invite.uses + USES_SLACK:
             return len(stored)
@@ -221,7 +221,7 @@ def _drop_order(certified: CertifiedNode) -> tuple[int, bytes]:
     return certified.serial, certified.credential
 
 
-def _standing(
+def _certified(
     certificate: NodeCertificate, credential: bytes, admin: bytes, invite: bytes | None, by: CertifiedNode | None
 ) -> CertifiedNode:
     renewal = certificate.renewal if invite is None else None

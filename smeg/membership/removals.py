@@ -1,7 +1,7 @@
 """The effects of leaves, evictions and removed admins: which memberships and invitations they end.
 
-A node is *removed* if it has left or was evicted. It is *orphaned* if its admission is void, or that of a node on which
-it rests. `roster` makes its verdicts from this.
+A node is *removed* if it has left or was evicted. It is *orphaned* if its admission is void, or that of a node in the
+chain that admitted it. `roster` makes its verdicts from this.
 """
 
 from __future__ import annotations

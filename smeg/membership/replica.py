@@ -72,6 +72,7 @@ class Replica:
         self.records: Map[NodeKey, Record] = Map()
         """The add set. Like `evicts` and `leaves` it has no particular order. Code that needs an order has to sort."""
         self.evicts: Map[NodeKey, Eviction] = Map()
+        """Evictions, and all else that admins sign in their format, such as settings and rules."""
         self.leaves: Map[NodeKey, Leave] = Map()
         self.annexes: Map[NodeKey, Map[str, Annex]] = Map()
         """By node and label. Nodes without annexes have no entry."""

@@ -59,7 +59,8 @@ class Roster:
         everything is new."""
         self._quarantined = Members()
         self._others: Map[NodeKey, CertifiedNode] = Map()
-        """The standings by which all other nodes were judged: those that are neither members nor in quarantine."""
+        """The certified_nodes by which all other nodes were judged: those that are neither members nor in
+        quarantine."""
         self._ousted: Map[NodeKey, None] = Map()
         """Nodes that were evicted or orphaned. They do not count as users of their invites."""
         self._uses: Map[bytes, int] = Map()
@@ -148,12 +149,12 @@ class Roster:
 
     def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
         """The records of members that prove why a node has expired."""
-        certified = self._standing(node)
+        certified = self._certified(node)
         return [] if certified is None or node not in self._expired else self._presence.proof(certified, wall)
 
     def verdict(self, node: NodeKey, wall: int) -> Verdict:
         """Whether a node is a member and, if not, why."""
-        certified = self._standing(node)
+        certified = self._certified(node)
         if certified is None:
             return Verdict.UNKNOWN
         if self.removals.is_removed(certified):
@@ -169,7 +170,7 @@ class Roster:
     def evictions_against(self, node: NodeKey, curve: bytes) -> list[Eviction]:
         """The evicts and admin changes because of which the node with this CURVE key is no member. Empty if it is a
         member, or has left."""
-        certified = self._standing(node)
+        certified = self._certified(node)
         if certified is None or certified.curve != curve or self.get(node) is not None:
             return []
         return self.removals.against(certified)
@@ -191,7 +192,7 @@ class Roster:
     def _reindex(self, node: NodeKey) -> set[NodeKey]:
         """Update the look-up tables for a node. Returns the other nodes that have to be judged again: those that share
         a key with it, and the users of an invite that is now overdrawn, or no longer."""
-        before, after = self._last_standing(node), self._standing(node)
+        before, after = self._last_certified(node), self._certified(node)
         if before is None and after is None:
             return set()
         affected = self._claims.move(node, before, after)
@@ -215,10 +216,10 @@ class Roster:
         rivals = self._claims.rivals(certified)
         if not rivals or self._proven(certified):
             return False
-        standings = (found for rival in rivals if (found := self._standing(rival)) is not None)
+        certified_nodes = (found for rival in rivals if (found := self._certified(rival)) is not None)
         return any(
             not self.removals.is_removed(rival) and not self.removals.is_orphaned(rival) and self._proven(rival)
-            for rival in standings
+            for rival in certified_nodes
         )
 
     def _proven(self, certified: CertifiedNode) -> bool:
@@ -231,10 +232,10 @@ class Roster:
             return set()
         self._overdrawn_before ^= frozenset({invite})
         known = (*self.members.values(), *self._quarantined.values())
-        standings = (*(member.certified for member in known), *self._others.values())
-        return {certified.node for certified in standings if certified.invite == invite}
+        certified_nodes = (*(member.certified for member in known), *self._others.values())
+        return {certified.node for certified in certified_nodes if certified.invite == invite}
 
-    def _last_standing(self, node: NodeKey) -> CertifiedNode | None:
+    def _last_certified(self, node: NodeKey) -> CertifiedNode | None:
         known = self.get(node) or self._quarantined.get(node)
         return self._others.get(node) if known is None else known.certified
 
@@ -259,7 +260,7 @@ class Roster:
                 expiry_changed.add(node)
             if member is not None and member.certified.expires <= wall:
                 overdue.add(node)
-            certified = self._standing(node) if member is None and in_quarantine is None else None
+            certified = self._certified(node) if member is None and in_quarantine is None else None
             if certified is not None:
                 self._others = self._others.set(node, certified)
             elif node in self._others:
@@ -283,7 +284,7 @@ class Roster:
         self._next_expiry = min(self._next_expiry, certified.expires)
         return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
 
-    def _standing(self, node: NodeKey) -> CertifiedNode | None:
+    def _certified(self, node: NodeKey) -> CertifiedNode | None:
         record = self._replica.records.get(node)
         return None if record is None else self._chain.certified(record.credential)
 

@@ -125,9 +125,9 @@ class Members(Mapping[NodeKey, Member]):
         "_rings_are_current",
         "_table",
         "_without_calm",
+        "decrypting_relays",
         "metered",
         "ranks",
-        "reading",
         "rekeyed",
     )
 
@@ -149,7 +149,7 @@ class Members(Mapping[NodeKey, Member]):
         """The number of members that expect an epoch in every interval."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
-        self.reading: frozenset[NodeKey] = frozenset()
+        self.decrypting_relays: frozenset[NodeKey] = frozenset()
         """The members that can only relay packets that they read."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether the former key still counts or not."""
@@ -199,7 +199,11 @@ class Members(Mapping[NodeKey, Member]):
         2. If no peer would be left, all of them count as peers.
         """
         possible_peers, release_1, without_calm = self._possible_peers, self._release_1, self._without_calm
-        declared_clients, rekeyed, reading = set(self._declared_clients), set(self.rekeyed), set(self.reading)
+        declared_clients, rekeyed, decrypting = (
+            set(self._declared_clients),
+            set(self.rekeyed),
+            set(self.decrypting_relays),
+        )
         for key, member in changed.items():
             for each, step in ((self._table.get(key), -1), (member, 1)):
                 if each is not None:
@@ -208,16 +212,18 @@ class Members(Mapping[NodeKey, Member]):
                     without_calm += step * (each.record.protocol < CALM_SINCE)
             declared_clients.discard(key)
             rekeyed.discard(key)
-            reading.discard(key)
+            decrypting.discard(key)
             if member is not None and member.certified.former is not None:
                 rekeyed.add(key)
             if member is not None and _must_decrypt(member):
-                reading.add(key)
+                decrypting.add(key)
             if member is not None and member.record.client and member.certified.role is Role.PEER:
                 declared_clients.add(key)
         made._possible_peers, made._release_1, made._without_calm = possible_peers, release_1, without_calm
         made.rekeyed = frozenset(rekeyed) if rekeyed != self.rekeyed else self.rekeyed
-        made.reading = frozenset(reading) if reading != self.reading else self.reading
+        made.decrypting_relays = (
+            frozenset(decrypting) if decrypting != self.decrypting_relays else self.decrypting_relays
+        )
         made._declared_clients = (
             frozenset(declared_clients) if declared_clients != self._declared_clients else self._declared_clients
         )

@@ -167,7 +167,7 @@ class Detours:
         passes on the request only then."""
         able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in able if peer not in detour.refused]
-        discreet = [peer for peer in untried if peer not in self._context.members.reading]
+        discreet = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
         return self._random.choice(discreet or untried) if untried else None
 
     def _ask(self, key: NodeKey, detour: Detour, kind: Kind, by: NodeKey, now: float) -> list[Message]:

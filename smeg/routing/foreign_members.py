@@ -22,11 +22,11 @@ from smeg.membership.chain import Chain
 class _Proof:
     """The members that a set of certificates of one mesh proves."""
 
-    __slots__ = ("__weakref__", "chain", "standings")
+    __slots__ = ("__weakref__", "certified_nodes", "chain")
 
     def __init__(self, mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> None:
         self.chain = Chain(mesh, verifier)
-        self.standings: dict[NodeKey, CertifiedNode] = {}
+        self.certified_nodes: dict[NodeKey, CertifiedNode] = {}
         for key, certificate in advertised.items():
             if isinstance(certificate, Countersignature | NodeCertificate):
                 self._establish(key, advertised)
@@ -38,9 +38,9 @@ class _Proof:
             # This certificate alone proves nothing, or an issuer is missing. The other certificates may still prove
             # something.
             return
-        known = self.standings.get(certified.node)
+        known = self.certified_nodes.get(certified.node)
         if known is None or known.expires < certified.expires:
-            self.standings[certified.node] = certified
+            self.certified_nodes[certified.node] = certified
 
 
 _proofs: WeakValueDictionary[tuple[str, frozenset[bytes]], _Proof] = WeakValueDictionary()
@@ -59,21 +59,21 @@ class ForeignMembers:
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
         """The permissions of a node in a mesh; None if no certificate proves that it is a member at this time."""
         proof = self._proofs.get(mesh)
-        certified = proof.standings.get(node) if proof is not None else None
+        certified = proof.certified_nodes.get(node) if proof is not None else None
         return certified.grant if certified is not None and certified.expires > wall else None
 
     def certificates(self, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates that prove the membership of a node, issuers first."""
         proof = self._proofs.get(mesh)
-        certified = proof.standings.get(node) if proof is not None else None
+        certified = proof.certified_nodes.get(node) if proof is not None else None
         return (
             tuple(proof.chain.ancestry([certified.credential])) if proof is not None and certified is not None else ()
         )
 
     def next_expiry(self, wall: int) -> int | None:
         """When the next certificate expires after `wall`, in seconds since 1970."""
-        standings = (certified for proof in self._proofs.values() for certified in proof.standings.values())
-        return min((certified.expires for certified in standings if certified.expires > wall), default=None)
+        certified_nodes = (certified for proof in self._proofs.values() for certified in proof.certified_nodes.values())
+        return min((certified.expires for certified in certified_nodes if certified.expires > wall), default=None)
 
 
 def _prove(mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:

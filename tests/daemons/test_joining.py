@@ -47,8 +47,8 @@ def record_devices(host: Host) -> list[DryRunBackend]:
 
     for actor in host.runtime.actors:
         if actor.name == "node":
-            cast = vars(actor)["_factory"].cast
-            object.__setattr__(cast, "open_backend", open_backend)
+            environment = vars(actor)["_factory"].environment
+            object.__setattr__(environment, "open_backend", open_backend)
     return opened
 
 

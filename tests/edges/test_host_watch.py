@@ -23,13 +23,13 @@ def told_of(command):
     """It may tell of an address a moment after `ip` has ended."""
     run(command)
     assert select.select(watch.descriptors, (), (), 10)[0], command
-    assert watch.heard()
+    assert watch.has_changed()
 
 def not_told_of(command):
     run(command)
-    assert not watch.heard(), command
+    assert not watch.has_changed(), command
 
-assert not watch.heard()
+assert not watch.has_changed()
 told_of("ip address add 2001:db8::1/64 dev eth0 nodad")
 for protocol, expect in (("bird", not_told_of), ("83", told_of)):
     not_told_of(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
@@ -41,7 +41,7 @@ if subprocess.run(["nft", "list", "tables"]).returncode == 0:
     told_of("nft add table inet f")
     assert filter_generation() > before
 watch.close()
-assert watch.descriptors == () and not watch.heard()
+assert watch.descriptors == () and not watch.has_changed()
 print("told")
 '''
 

@@ -38,8 +38,8 @@ for line in sys.stdin:
     print(json.dumps(answer), flush=True)
 """
 OFFER = """
-from smeg.edges.serving.code_client import offer, open_at_router
-offer("smeg1.token", 5.0, 51820)
+from smeg.edges.serving.code_client import offer_token, open_at_router
+offer_token("smeg1.token", 5.0, 51820)
 print(open_at_router(51820))
 """
 WANTED = [("TCP", 51800), ("UDP", 51820)]

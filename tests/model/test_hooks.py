@@ -117,7 +117,7 @@ from smeg.edges.system.hook_run import HookRun
 from smeg.model.hooks import Hook, command
 
 run = HookRun(Hook.POST_UP, [command(sys.argv[1])], {}, 60.0, time.monotonic())
-while not run.look(time.monotonic()):
+while not run.poll(time.monotonic()):
     time.sleep(0.01)
 print(run.problem)
 """

@@ -65,7 +65,7 @@ class RandomNetwork:
         self.stage.set_up(Nobody())
         assert self.stage.internet is not None
         assert isinstance(self.stage.tunnels, WireGuard)
-        self.stage.tunnels.reading = self.old
+        self.stage.tunnels.decrypting_relays = self.old
         self.stage.internet.blocked |= self.cut
         end, right_since = self.stage.now + SETTLES, self.stage.now
         while True:

@@ -37,7 +37,7 @@ def test_a_paused_host_may_be_thought_dead_but_may_not_think_others_dead() -> No
     made = truth((a.Pause, "peers-1", 1.0))
     assert made.may_seem_dead("peers-1", "peers-2", 4.0)
     made.note(PlannedAct(a.Pause(EVERYONE), ("peers-1",), undo=True), 9.0)
-    assert made.certified["peers-1"] is HostState.UP
+    assert made.host_states["peers-1"] is HostState.UP
     assert not made.may_seem_dead("peers-2", "peers-1", 9.1)
     assert not made.counts("peers-1", 9.1)
 
@@ -64,9 +64,9 @@ def test_hosts_that_a_new_partition_reconnects_may_think_each_other_dead_for_a_w
 
 def test_an_event_without_effect_on_a_host_changes_nothing() -> None:
     made = truth((a.Pause, "late-1", 1.0), (a.Kill, "late-1", 2.0), (a.Resume, "late-1", 3.0))
-    assert made.certified["late-1"] is HostState.OFF
+    assert made.host_states["late-1"] is HostState.OFF
     made = truth((a.Pause, "peers-1", 1.0), (a.Start, "peers-1", 2.0))
-    assert made.certified["peers-1"] is HostState.PAUSED
+    assert made.host_states["peers-1"] is HostState.PAUSED
 
 
 @QUICK

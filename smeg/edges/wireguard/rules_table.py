@@ -41,7 +41,7 @@ class RulesTable:
             self._write(closed_filter(self._interface))
 
     def enforce(self, targets: Targets | None, gossip_port: int) -> str:
-        """Allow exactly this access, or everything for None. Returns an error message, or nothing if it worked."""
+        """Allow exactly this access, or everything for None. Returns an error message, or "" if there is none."""
         if self._inputs != (targets, gossip_port):
             name, self._inputs = self._interface, (targets, gossip_port)
             self._wanted = open_filter(name) if targets is None else rules_filter(name, targets, gossip_port)
