@@ -24,8 +24,6 @@ from smeg.model.device import PeerStats
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
 INITIATION_BYTES, RESPONSE_BYTES, COOKIE_BYTES, LEAST_DATA_BYTES = 148, 92, 64, 32
-_SIGNED = 116
-"""octets of an initiation that `mac1` covers. It follows them."""
 _LABEL_MAC1 = b"mac1----"
 RESPONSE_TIMEOUT = 5.0
 """Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
@@ -55,7 +53,7 @@ class Flow:
 class _Initiation:
     """A handshake that a neighbour has begun."""
 
-    initiator: bytes
+    neighbour: bytes
     member: bytes
     """The responder. It may be further away than the neighbour that gets the packet."""
     at: float
@@ -68,7 +66,7 @@ class _Session:
     to: bytes
     """The neighbour that gets them."""
     ends: frozenset[bytes]
-    """The responder, and the neighbour from which the initiation came."""
+    """The two members whose session it is."""
     until: float
 
 
@@ -140,7 +138,7 @@ class RelayTable:
                 self._sessions.get((sender, packet[4:8])),
             )
             return (
-                self._at(initiation.initiator)
+                self._at(initiation.neighbour)
                 if initiation is not None
                 else self._at(session.to)
                 if session is not None
@@ -152,10 +150,9 @@ class RelayTable:
         return [self._endpoints[neighbour]] if neighbour in self._endpoints else []
 
     def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
-        signed, mac = packet[:_SIGNED], packet[_SIGNED : _SIGNED + 16]
-        if checksum(signed, self._own) == mac or not self._allowances.take(sender, now):
+        if _has_mac(packet, self._own) or not self._allowances.take(sender, now):
             return []
-        member = next((key for key, by in self._macs.items() if checksum(signed, by) == mac), None)
+        member = self._receiver(packet)
         if member is None:
             return []
         self._forget_old(now)
@@ -173,11 +170,15 @@ class RelayTable:
         self._initiations[asked] = _Initiation(sender, member, now)
         return self._at(neighbour)
 
+    def _receiver(self, packet: bytes) -> bytes | None:
+        """The member to which an initiation or a response is addressed."""
+        return next((member for member, key in self._macs.items() if _has_mac(packet, key)), None)
+
     def _crosses(self, member: bytes, sender: bytes, now: float) -> bool:
         """Whether `member` has just sent an initiation to the sender itself."""
         return any(
             initiation.member == sender
-            and initiation.initiator == self._next_hops[member]
+            and initiation.neighbour == self._next_hops[member]
             and now < initiation.at + CROSSING_WINDOW
             for initiation in self._initiations.values()
         )
@@ -185,13 +186,14 @@ class RelayTable:
     def _pass_response(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
         number, asked = packet[4:8], (sender, packet[8:12])
         initiation = self._initiations.get(asked)
-        if initiation is None or (initiation.initiator, number) in self._sessions:
+        if initiation is None or (initiation.neighbour, number) in self._sessions:
             return []
         del self._initiations[asked]
-        ends = frozenset({initiation.member, initiation.initiator})
-        self._sessions[asked] = _Session(initiation.initiator, ends, now + RELAYED_SESSION_LIFETIME)
-        self._sessions[initiation.initiator, number] = _Session(sender, ends, now + RELAYED_SESSION_LIFETIME)
-        return self._at(initiation.initiator)
+        # The neighbour may be another relay. Only the response shows which member has started the handshake.
+        ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
+        self._sessions[asked] = _Session(initiation.neighbour, ends, now + RELAYED_SESSION_LIFETIME)
+        self._sessions[initiation.neighbour, number] = _Session(sender, ends, now + RELAYED_SESSION_LIFETIME)
+        return self._at(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
         """Go on with the sessions that an earlier daemon has left to the kernel."""
@@ -209,11 +211,7 @@ class RelayTable:
 
     def end(self, one: bytes, other: bytes) -> None:
         """The packets between two members take another path from now on. What still comes is dropped, because
-        WireGuard would answer to where the last packet came from.
-
-        If one of them has sent its initiation through another relay, only that relay knows which session is theirs, and
-        drops it.
-        """
+        WireGuard would answer to where the last packet came from."""
         ends = frozenset({one, other})
         self._sessions = {key: session for key, session in self._sessions.items() if session.ends != ends}
 
@@ -228,6 +226,11 @@ class RelayTable:
             for (sender, number), session in self._sessions.items()
             if sender in self._endpoints and session.to in self._endpoints
         ]
+
+
+def _has_mac(packet: bytes, key: bytes) -> bool:
+    """Both packets of a handshake end with `mac1` and `mac2`, of 16 octets each."""
+    return checksum(packet[:-32], key) == packet[-32:-16]
 
 
 def mac_key(public: bytes) -> bytes:

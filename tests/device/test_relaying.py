@@ -20,6 +20,8 @@ from smeg.device.relaying import (
     RESPONSE,
     RESPONSE_TIMEOUT,
     RelayTable,
+    checksum,
+    mac_key,
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
@@ -44,9 +46,10 @@ def call(to, number=ONE, by=ALICE) -> bytes:
     return initiation(by, KEYS[to], WALL, bytes(ENTROPY - 5) + b"\1" + octets(number))
 
 
-def answer(number: int, to: int) -> bytes:
+def answer(number: int, to: int, caller=ALICE) -> bytes:
     """The second packet of a handshake, in which the called member chooses its own number."""
-    return (RESPONSE + octets(number) + octets(to)).ljust(92, b"r")
+    signed = (RESPONSE + octets(number) + octets(to)).ljust(60, b"r")
+    return signed + checksum(signed, mac_key(KEYS[caller])) + bytes(16)
 
 
 def data(to: int) -> bytes:
@@ -184,13 +187,17 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
         (call(CAROL, 2), A),
         (answer(12, 2), at),
         (call(ALICE, 13, CAROL), at),
-        (answer(3, 13), A),
+        (answer(3, 13, CAROL), A),
     ):
         assert made.pass_on(packet, source, 0.0)
     made.end(KEYS[BOB], KEYS[ALICE])
     assert made.session_numbers() == {2, 12, 3, 13}
     assert [made.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [[], [at], [at]]
     assert [made.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [[], [A], [A]]
+    made.end(KEYS[ALICE], KEYS[SECOND])
+    assert made.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
+    made.end(KEYS[ALICE], KEYS[CAROL])
+    assert made.session_numbers() == set()
 
 
 def test_sessions_and_calls_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
