@@ -49,7 +49,7 @@ class Flow:
     to: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _Initiation:
     """A handshake that a neighbour has begun."""
 
@@ -57,6 +57,8 @@ class _Initiation:
     member: bytes
     """The responder. It may be further away than the neighbour that gets the packet."""
     at: float
+    blocks_until: float
+    """Until when an initiation in the opposite direction is dropped."""
 
 
 @dataclass(slots=True)
@@ -167,7 +169,7 @@ class RelayTable:
             or self._crosses(member, sender, now)
         ):
             return []
-        self._initiations[asked] = _Initiation(sender, member, now)
+        self._initiations[asked] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
         return self._at(neighbour)
 
     def _receiver(self, packet: bytes) -> bytes | None:
@@ -179,7 +181,7 @@ class RelayTable:
         return any(
             initiation.member == sender
             and initiation.neighbour == self._next_hops[member]
-            and now < initiation.at + CROSSING_WINDOW
+            and now < initiation.blocks_until
             for initiation in self._initiations.values()
         )
 
@@ -189,6 +191,9 @@ class RelayTable:
         if initiation is None or (initiation.neighbour, number) in self._sessions:
             return []
         del self._initiations[asked]
+        for earlier in self._initiations.values():
+            if (earlier.member, earlier.neighbour) == (initiation.member, initiation.neighbour):
+                earlier.blocks_until = now
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
         ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
         self._sessions[asked] = _Session(initiation.neighbour, ends, now + RELAYED_SESSION_LIFETIME)

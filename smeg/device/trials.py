@@ -196,6 +196,9 @@ class EndpointTrials:
                 self._unanswered.pop(key, None)
             elif sends:
                 self._unanswered.setdefault(key, now)
+            if key in self.open and key in self._relayed and last is not None and tunnel.received > last.received:
+                # The other end has started a handshake, which a retry would destroy.
+                self.open[key].at = max(self.open[key].at, now + CONFIRM_TIMEOUT)
             if key in talked and key in self._relayed and key not in self.open and not has_session(tunnel):
                 # A packet has started a handshake. If the other end has started one too, both fail.
                 higher = self._own > key

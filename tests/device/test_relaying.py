@@ -228,3 +228,9 @@ def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> N
     for now, expected in ((1.0, [A]), (1.0 + FORMER_RELAY_GRACE, [])):
         made.set_endpoints(tunnels, [KEYS[BOB]], now)
         assert made.pass_on(data(ONE), B, now) == expected
+
+
+def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
+    made = relay()
+    assert made.pass_on(call(BOB, 5), A, 0.0) == [B]
+    assert connected(made, 0.1).pass_on(call(ALICE, 6, BOB), B, 0.2) == [A]

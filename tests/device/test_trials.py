@@ -166,3 +166,13 @@ def test_additional_keepalives_need_no_answer() -> None:
     for second in range(10):
         trials.update({PEER: PeerStats(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
     assert not trials.open
+
+
+def test_a_retry_waits_for_a_handshake_that_the_other_end_has_started() -> None:
+    trials = EndpointTrials(OWN)
+    trials.keep({PEER: None}, relayed={PEER})
+    trials.update({PEER: PeerStats(PLACES[0], None, 0, 148)}, WAKE_DELAY, talked={PEER})
+    trials.update({PEER: PeerStats(PLACES[0], None, 148, 240)}, 1.0)
+    assert trials.due(1.0) == []
+    trials.update({PEER: PeerStats(PLACES[0], None, 148, 240)}, 1.5)
+    assert trials.due(1.5) == [PEER]
