@@ -22,8 +22,8 @@ DOCKER ?= docker
 IMAGE ?= smegmesh
 PREFIX ?= /opt/smegmesh
 BUILD ?= build
-# Tests of daemons wait for most of their time, so it takes three workers to keep one processor busy.
-WORKERS ?= $(shell echo $$(($$(nproc) < 4 ? 3 * $$(nproc) : 12)))
+# Tests of daemons wait for most of their time, but with more than two workers for each processor some time out.
+WORKERS ?= $(shell echo $$(($$(nproc) < 6 ? 2 * $$(nproc) : 12)))
 PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 
 bin := .venv/bin

@@ -175,11 +175,21 @@ def test_kill_9_while_a_mesh_is_made_or_left(killed_while_joining: list[tuple[Da
         daemon.kill9()
     daemon.start()
     wait_for("it is left, or was not", partial(settled_or_gone, daemon), 10)
-    for mesh in daemon.meshes():
-        daemon.ask("leave-mesh", mesh=mesh)
-    assert daemon.meshes() == {}
+    wait_for("it leaves all meshes", partial(leaves_all, daemon), 10)
     assert set(daemon.problems()) <= {"mesh-damaged", "authority-kept"}
     wait_for("its folders are put aside", lambda: all(map(ASIDE.search, daemon.mesh_folders())), 10)
+
+
+def leaves_all(daemon: Daemon) -> bool:
+    """False while the actors of a mesh are still starting or stopping."""
+    try:
+        for mesh in daemon.meshes():
+            daemon.ask("leave-mesh", mesh=mesh)
+    except LocalError as error:
+        if error.problem.code not in ("mesh-not-ready", "unknown-mesh"):
+            raise
+        return False
+    return daemon.meshes() == {}
 
 
 def settled_or_gone(daemon: Daemon) -> bool:

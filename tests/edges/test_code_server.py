@@ -17,6 +17,7 @@ from smeg.edges.serving.code_server import MOST_SILENT
 from smeg.errors import LocalError
 from smeg.local.code_words import FIRST
 from smeg.local.codes import ATTEMPTS, Code
+from tests.nodes import wait_for
 
 SECONDS = 60.0
 # The process outlives the command that starts it, and ends with the code.
@@ -95,6 +96,11 @@ def test_three_wrong_guesses_make_a_code_void() -> None:
             fetch_token(wrong)
         assert refused.value.problem.code == "code-wrong"
         assert (f"{left} more" if left else "no longer works") in refused.value.problem.hint
-    with pytest.raises(LocalError) as refused:
-        fetch_token(Code(number, words, place))
-    assert refused.value.problem.code == "code-over"
+
+    def is_over() -> bool:
+        # The server is ending just now, and may reset a connection.
+        with pytest.raises(LocalError) as refused:
+            fetch_token(Code(number, words, place))
+        return refused.value.problem.code == "code-over"
+
+    wait_for("the right code is refused", is_over, 5)

@@ -46,7 +46,7 @@ START_SECONDS = 10.0
 STOP_SECONDS = 3.0
 PAUSE_SECONDS = 0.002
 """seconds between two checks while waiting."""
-PEERS_IN_SET = 1000
+PEERS_IN_SET = 250
 COMPLAINT_SECONDS = 2.0
 """seconds that a program that failed may take to print its error again."""
 
