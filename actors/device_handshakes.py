@@ -45,7 +45,7 @@ class HandshakeStarter:
         self._restarts: dict[bytes, float] = {}
         """When to restart each tunnel, unless it has completed a handshake by then."""
         self._next_batch_at = 0.0
-        self._restarting: set[bytes] = set()
+        self._keepalive_after_plan: set[bytes] = set()
         self._moved: set[bytes] = set()
         """Tunnels in use that the next plan gives another path."""
 
@@ -55,7 +55,7 @@ class HandshakeStarter:
     def restart(self, keys: Collection[bytes]) -> None:
         """Restart these tunnels with the next plan."""
         self._interface.drop(keys)
-        self._restarting.update(keys)
+        self._keepalive_after_plan.update(keys)
 
     def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
         """Call this before a plan is applied. It restarts the tunnels that the plan gives another relay, because that
@@ -73,6 +73,9 @@ class HandshakeStarter:
             relay_died = planner.is_client() and before[member] in planner.view.pruned
             if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
                 self._moved.add(key)
+            elif has_session(stats.get(key)) and not planner.is_client():
+                # The other end may have moved first, and then have followed a last packet back to the relay.
+                self._keepalive_after_plan.add(key)
         self._interface.drop((*rerouted, *self._moved))
         self._trials.forget((*rerouted, *direct.values()))
 
@@ -86,8 +89,8 @@ class HandshakeStarter:
                 self._keepalives[key] = now
             else:
                 self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + self._slack.of(key)
-        self.send_keepalives(sorted(self._restarting), now)
-        self._restarting, self._moved = set(), set()
+        self.send_keepalives(sorted(self._keepalive_after_plan), now)
+        self._keepalive_after_plan, self._moved = set(), set()
         return [key for key in needed if planned[key].keepalive]
 
     def act(self, schedule: Schedule) -> list[bytes]:
