@@ -252,8 +252,10 @@ class TunnelMonitor:
         self._udp.update(now)
         if self._udp.udp_blocked:
             if not was_blocked and planner.is_client():
-                # The tunnels with its relays are idle, so nothing else shows that they are broken, too.
-                self._trials.suspect((key for key, peer in self._interface.planned.items() if peer.keepalive), now)
+                # The tunnels with its relays are idle, so nothing else shows that they are broken, too. Direct paths
+                # may still work, as those to neighbours do when the router is offline.
+                kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
+                self._trials.suspect(kept_open - {*planner.wireguard_keys(planner.view.dialled).values()}, now)
             self._trials.mark_all_silent()
         restored = planner.wireguard_keys(self._udp.answering_by_udp - self._udp_restored)
         if restored and self.port.can_pass_on:
