@@ -159,7 +159,7 @@ class Supervisor:
             child.last_error = ""
         return [*out, self.report()] if expired or forgiven else out
 
-    # What `status` shows.
+    # Reports for `status`.
 
     def add_problem(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
         """If there are too many problems, the one that would expire first is removed."""

@@ -179,5 +179,5 @@ def history(
     mesh: Mesh,
     documents: Annotated[Truth, Query(description="With the signed documents that prove it.")] = False,
 ) -> Response:
-    """Who was admitted, changed, evicted or made admin, when, and who signed it."""
+    """The admissions, changes, evictions and new admins of a mesh, each with its time and its signer."""
     return json(daemon.ask("history", {"mesh": mesh, **({"documents": True} if documents else {})}))

@@ -25,7 +25,7 @@ yes_option: Callable[[_F], _F] = click.option(
 
 
 def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
-    """What a mesh would lose without `node`, or without this node if that is None: its last admin, or its root key.
+    """The losses of a mesh if `node` goes, or this node if that is None: its last admin, or its root key.
     Empty if the daemon is too old to know."""
     try:
         return rows_of(ask("parting", {"mesh": mesh, "node": node}), "losses")

@@ -1,4 +1,4 @@
-"""What a host needs for IPv4, exits and shared networks, given the routes of its meshes."""
+"""The plan of a host for IPv4, exits and shared networks, given the routes of its meshes."""
 
 from __future__ import annotations
 
