@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import cache
 from math import exp
 from random import Random
 from statistics import NormalDist
@@ -140,9 +141,7 @@ class Network:
         """Is called with the sender, the receiver and the payload of every message."""
         self._random = Random(f"{runtime.seed}/network")
         self._draw = self._random.random
-        # Quantiles of the distribution. HostChooser one at random gives a lognormal value at the price of an index.
-        quantile = NormalDist().inv_cdf
-        self._latencies = [median * exp(sigma * quantile((k + 0.5) / _DRAWS)) for k in range(_DRAWS)]
+        self._latencies = _quantiles(median, sigma)
         self._stations: dict[bytes, Station] = {}
         self._named: dict[str, Station] = {}
         self._by_address: dict[str, Station] = {}
@@ -350,6 +349,13 @@ class Network:
         self.runtime.call(time + delay, _arrive, (target, source.curve, mesh, channel, payload))
         if self.duplicate and draw() < self.duplicate:
             self.runtime.call(time + delay + self.latency(), _arrive, (target, source.curve, mesh, channel, payload))
+
+
+@cache
+def _quantiles(median: float, sigma: float) -> tuple[float, ...]:
+    """Quantiles of a lognormal distribution. Choosing one at random is faster than drawing from the distribution."""
+    quantile = NormalDist().inv_cdf
+    return tuple(median * exp(sigma * quantile((k + 0.5) / _DRAWS)) for k in range(_DRAWS))
 
 
 def _arrive(arrival: tuple[Station, bytes, str, Channel, bytes]) -> None:

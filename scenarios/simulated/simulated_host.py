@@ -132,6 +132,8 @@ class SimulatedHost(Host):
         """Whether its disk has the documents that all members know from the start."""
         self.arguments: Mapping[str, Any] = {}
         """The settings with which the daemon is started each time."""
+        self._paths: dict[str, dict[str, str]] = {}
+        """The results of `paths` since the dashboard last changed, by mesh id."""
         self._observer = observer
         self._asked: dict[int, Answered] = {}
         self._tickets = 0
@@ -306,11 +308,18 @@ class SimulatedHost(Host):
         for actor in self._actors(ActorKind.PROBER):
             actor.address.tell(Reaches(reached))
 
+    def paths(self, mesh: str) -> Mapping[str, str]:
+        """The path to each member, as `members` shows it."""
+        if mesh not in self._paths:
+            self._paths[mesh] = {row["name"]: row["path"] for row in self.dashboard.members(mesh)["members"]}
+        return self._paths[mesh]
+
     # Messages to the console.
 
     def hear(self, message: Message) -> None:
         if self.site_and_wireguard is not None and not isinstance(message, m.Reply):
             self.dashboard.update(message)
+            self._paths.clear()
         match message:
             case m.Reply(ticket) if ticket in self._asked:
                 self._asked.pop(ticket)(message)

@@ -84,8 +84,6 @@ class SimulatedStage:
         self._trace = blake2b(digest_size=16)
         self._marks: list[str] = []
         self._silent: tuple[frozenset[NodeKey], frozenset[str]] = (frozenset(), frozenset())
-        self._paths: tuple[object, dict[str, str]] = None, {}
-        """The last sender, mesh and time for which `path` was called, and the path to each member."""
         self._actions = SimulatedActions(self)
         self.world.network.recorder = self._sent
 
@@ -308,11 +306,7 @@ class SimulatedStage:
         return self.ways(pairs)
 
     def path(self, sender: str, to: str) -> str:
-        asked = sender, self.tracer.shared_meshes(sender, to)[0], self.world.runtime.time
-        if self._paths[0] != asked:
-            rows = self.players[sender].dashboard.members(asked[1])["members"]
-            self._paths = asked, {row["name"]: str(row["path"]) for row in rows}
-        return self._paths[1].get(to, "none")
+        return self.players[sender].paths(self.tracer.shared_meshes(sender, to)[0]).get(to, "none")
 
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         return [self.tracer.ping_prefix(sender, prefix) for sender in senders]
