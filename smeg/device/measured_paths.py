@@ -126,7 +126,7 @@ class MeasuredPaths:
             sizes = path.size.due(now)
             if now >= path.echo_at or SMALL in sizes:
                 path.echo_at = now + EVERY
-                sizes = [SMALL, *(size for size in sizes if size != SMALL)]
+                sizes = [*(size for size in sizes if size != SMALL), SMALL]
             for size in sizes:
                 echo = Echo(key, next(self._numbers), size)
                 path.waiting[echo.number] = size, now
@@ -136,7 +136,7 @@ class MeasuredPaths:
     def answered(self, key: NodeKey, number: int, seconds: float) -> None:
         """A member has answered this echo after so many seconds."""
         path = self._paths.get(key)
-        size, _ = path.waiting.pop(number, (0, 0.0)) if path is not None else (0, 0.0)
+        size, sent_at = path.waiting.pop(number, (0, 0.0)) if path is not None else (0, 0.0)
         if path is None or not size:
             return
         if size == SMALL:
@@ -145,7 +145,7 @@ class MeasuredPaths:
                 path.waiting = {later: sent for later, sent in path.waiting.items() if later > number}
             path.times.append(seconds)
             path.size.round_trip = seconds
-        path.size.answered(size)
+        path.size.answered(size, sent_at)
 
     def next_deadline(self) -> float:
         return min((path.deadline() for path in self._paths.values()), default=inf)

@@ -19,6 +19,9 @@ STEP = 20
 """Bytes between two sizes that are tried."""
 ANSWER = 1.0
 """Seconds to wait for an answer. On a slow line it is twice the round-trip time."""
+CONGESTED_RETRIES = 6
+"""Retries before the size is lowered, if a round trip takes longer than `ANSWER`. The reason may be a full queue, which
+drops large packets and still has room for small ones."""
 CHECK = 15.0
 """Seconds between two checks whether packets of the found size still get through."""
 RAISE = 600.0
@@ -36,7 +39,8 @@ class PathSize:
         self._mtu = most
         self._at = -inf
         """When to send the next packets or, after sending, when to evaluate the answers."""
-        self._awaits_answers = False
+        self._sent_at: float | None = None
+        """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
         self._missed = 0
         """How many times in a row packets of the current size were not answered."""
@@ -47,29 +51,32 @@ class PathSize:
 
     def restart(self) -> None:
         """Measure again, because the path is used again or has changed."""
-        self._at, self._awaits_answers, self._missed = -inf, False, int(self.size < self._mtu)
+        self._at, self._sent_at, self._missed = -inf, None, int(self.size < self._mtu)
         self.size = max(self.size, MIN_MTU)
 
     def due(self, now: float) -> list[int]:
         """The sizes of the packets to send now."""
         if now < self._at:
             return []
-        if self._awaits_answers:
+        if self._sent_at is not None:
             self._evaluate(now)
         if now < self._at:
             return []
-        self._awaits_answers, self._at = True, now + max(ANSWER, 2 * self.round_trip)
+        self._sent_at, self._at = now, now + max(ANSWER, 2 * self.round_trip)
         self._answered.clear()
         search = self._missed or now >= self._raises_at
-        return [SMALL, *range(MIN_MTU, self._mtu, STEP), self._mtu] if search else [self.size]
+        return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL] if search else [self.size]
 
-    def answered(self, size: int) -> None:
-        self._answered.add(size)
+    def answered(self, size: int, sent_at: float) -> None:
+        """A small packet counts only if it was sent after the large ones. Otherwise they may just be late, as when an
+        upload fills the queue of a modem."""
+        if size != SMALL or (self._sent_at is not None and sent_at >= self._sent_at):
+            self._answered.add(size)
 
     def _evaluate(self, now: float) -> None:
-        """Evaluate the answers."""
-        self._awaits_answers, best = False, max(self._answered, default=0)
-        if best < self.size and self._missed < (1 if best >= MIN_MTU else 2):
+        self._sent_at, best = None, max(self._answered, default=0)
+        retries = CONGESTED_RETRIES if self.round_trip > ANSWER else 1 if best >= MIN_MTU else 2
+        if best < self.size and self._missed < retries:
             # A few packets may be lost by chance. Next time all sizes are tried.
             self._missed += 1
             return

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, MeasuredPaths
+from smeg.device.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, Echo, MeasuredPaths
 from smeg.device.path_size import CHECK, MIN_MTU, RAISE, STEP
 from smeg.documents.keys import NodeKey
 from tests.builders import QUICK
@@ -31,6 +31,8 @@ class Link:
         self.sent = 0
         self.back = 0.03
         """seconds for a round trip."""
+        self.answers: list[tuple[float, Echo, float]] = []
+        """The answers on their way: when each arrives, and how long it takes."""
 
     def play(self, seconds: float, until: Callable[[], bool] = lambda: False, used: bool = True) -> float:
         """Look whenever it is time, as an actor does, for so many seconds or until the condition holds. Returns the
@@ -42,9 +44,12 @@ class Link:
             for echo in self.paths.due(self.now):
                 self.sent += 1
                 if echo.size <= self.takes and self.chance.random() >= self.lost:
-                    self.paths.answered(echo.to, echo.number, self.back)
+                    self.answers.append((self.now + self.back, echo, self.back))
             at = self.paths.next_deadline()
-            self.now = min(started + seconds, self.now + 1.0 if used or at is None else max(at, self.now))
+            self.now = min(started + seconds, self.now + 1.0 if used else max(at, self.now))
+            while self.answers and self.answers[0][0] <= self.now:
+                _, echo, took = self.answers.pop(0)
+                self.paths.answered(echo.to, echo.number, took)
         return self.now - started
 
     @property
@@ -82,6 +87,23 @@ def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when
     link.paths.restart()
     link.play(3)
     assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
+
+
+@pytest.mark.parametrize("idle_for", range(int(CHECK) + 2))
+@pytest.mark.parametrize("full_for", [0, 12])
+def test_an_upload_that_fills_a_queue_does_not_make_a_path_narrow(idle_for: int, full_for: int) -> None:
+    link = Link(1500)
+    link.play(idle_for)
+    link.back, link.takes = 2.5, SMALL
+    assert link.play(full_for, lambda: link.size < MTU) == full_for
+    link.takes = 1500
+    assert link.play(60, lambda: link.size < MTU) == 60
+
+
+def test_a_slow_link_that_takes_less_is_noticed_too() -> None:
+    link = Link(1340)
+    link.back = 2.5
+    assert link.play(120, lambda: link.size == 1340) <= 40
 
 
 def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> None:
