@@ -39,6 +39,21 @@ def wait_for(what: str, holds: Callable[[], bool], seconds: float) -> float:
     return time.monotonic() - started
 
 
+def wait_for_value(what: str, read: Callable[[], object], expected: object, seconds: float) -> float:
+    """Like `wait_for`, until `read()` returns the expected value. A failure shows the last value."""
+    last: object = None
+
+    def is_expected() -> bool:
+        nonlocal last
+        last = read()
+        return last == expected
+
+    try:
+        return wait_for(what, is_expected, seconds)
+    except pytest.fail.Exception as failure:
+        pytest.fail(f"{failure.msg}: expected {expected!r}, last saw {last!r}")
+
+
 why_no_world = cache(World.check)
 
 
@@ -129,6 +144,10 @@ class Node:
 
     def states(self, mesh: str) -> dict[str, str]:
         return {name: row["state"] for name, row in self.members(mesh).items()}
+
+    def problems(self) -> list[str]:
+        """The codes of the problems that `status` shows."""
+        return [problem["code"] for problem in self.call("status")["problems"]]
 
     def address(self, mesh: str) -> str:
         return str(next(row["address"] for row in self.members(mesh).values() if row["self"]))

@@ -11,10 +11,12 @@ from itertools import permutations
 from types import MappingProxyType
 
 from scenarios.real.hosts import Host, World
-from tests.nodes import PATIENCE, Node, all_at_once, wait_for
+from tests.nodes import PATIENCE, Node, all_at_once, wait_for, wait_for_value
 
 SOON = 5.0
 """seconds from a failure until traffic goes another way."""
+SETTLES = 30.0
+"""seconds until all routes and paths are the best ones."""
 
 
 class Stream:
@@ -134,10 +136,18 @@ class Meshes:
         owners = {address: name for (_, name), address in self.addresses.items()}
         return [owners.get(address, address) for address in addresses]
 
-    def way(self, one: str, address: str) -> list[str]:
+    def steps(self, one: str, address: str) -> list[str]:
         """The steps on the way to an address, from `smeg-cli why`: the names of the nodes that pass the packet on, and
         then the destination."""
         return [step["to"] for step in self.nodes[one].call("why", destination=address)["steps"]]
+
+    def wait_for_steps(self, one: str, address: str, expected: Sequence[str]) -> float:
+        """Wait until `why` names these steps. On a busy machine, two peers may use a relay for some seconds."""
+        return wait_for_value(f"the steps from {one}", partial(self.steps, one, address), [*expected], SETTLES)
+
+    def wait_for_hops(self, one: str, address: str, expected: Sequence[str]) -> None:
+        """Wait until `traceroute` names these hops."""
+        wait_for_value(f"the hops from {one}", lambda: self.names(self.trace(one, address)), [*expected], SETTLES)
 
     # Faults.
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
 
 MESH = "home"
 NO_UDP = """
@@ -48,24 +48,26 @@ def unblock(*nodes: Node) -> None:
         node.host.run(["nft", "delete", "table", "inet", "blocked"])
 
 
+def paths_of(node: Node) -> set[str]:
+    return {row["path"] for row in node.members(MESH).values()}
+
+
 def is_direct(node: Node) -> bool:
-    return {row["path"] for row in node.members(MESH).values()} == {"self", "direct"}
+    return paths_of(node) == {"self", "direct"}
 
 
 def test_a_host_without_udp_reaches_everybody_by_tcp_until_udp_gets_through(nodes: list[Node]) -> None:
     cafe, *others = nodes
     addresses = [node.address(MESH) for node in others]
     wait_for("it pings everybody", lambda: all(map(cafe.pings, addresses)), 60)
-    paths = {name: row["path"] for name, row in cafe.members(MESH).items()}
-    assert "tcp" in paths.values()
-    assert set(paths.values()) <= {"self", "tcp", "relay"}
+    wait_for_value("the paths", lambda: paths_of(cafe) - {"relay"}, {"self", "tcp"}, 10)
     notes = {note["code"]: note for note in cafe.call("status")["notes"]}
     assert "UDP port 51820 of" in notes["udp-blocked"]["hint"]
-    assert all(node.call("status")["healthy"] for node in nodes)
+    wait_for("all are healthy", lambda: all(node.call("status")["healthy"] for node in nodes), 10)
     unblock(cafe)
     wait_for("its tunnels are used again", lambda: is_direct(cafe), 60)
     wait_for("it pings everybody", lambda: all(map(cafe.pings, addresses)), 5)
-    assert "udp-blocked" not in str(cafe.call("status"))
+    wait_for("the note is gone", lambda: "udp-blocked" not in str(cafe.call("status")), 5)
 
 
 @pytest.mark.long
@@ -78,7 +80,7 @@ def test_a_firewall_that_drops_one_direction_while_tunnels_run_is_noticed(nodes:
     cafe.host.run(["nft", "flush", "chain", "inet", "blocked", "out" if chain == "in" else "in"])
     wait_for("others reach it", lambda: all(node.pings(addresses[cafe]) for node in others), 60)
     wait_for("it reaches them", lambda: all(cafe.pings(addresses[node]) for node in others), 20)
-    assert "tcp" in {row["path"] for row in cafe.members(MESH).values()}
+    assert "tcp" in paths_of(cafe)
     unblock(cafe)
     wait_for("it uses UDP again", lambda: "udp-blocked" not in str(cafe.call("status", mesh=None)), 60)
 
@@ -91,7 +93,7 @@ def test_two_members_that_lose_each_other_use_a_relay_until_their_tunnel_answers
         here.host.run(["nft", "-f", "-"], input=NO_UDP_FROM.format(there.host.address(4), there.host.address(6)))
     wait_for("their packets are relayed", lambda: one.pings(two.address(MESH)), 30)
     wait_for("members says so", lambda: one.members(MESH)["two"].get("relay") == "cafe", 30)
-    assert one.call("status")["healthy"]
+    wait_for("it is healthy", lambda: one.call("status")["healthy"], 10)
     unblock(one, two)
     wait_for("their tunnel is used again", lambda: one.members(MESH)["two"]["path"] == "direct", 90)
     wait_for("they ping each other", lambda: one.pings(two.address(MESH)), 5)

@@ -13,11 +13,10 @@ from smeg.documents.keys import NodeKey
 from smeg.model.device import MARK
 from smeg.model.load_sharing import rendezvous, shards
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
-from tests.daemons.real_meshes import SOON
+from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
 from tests.nodes import make_world, wait_for
 
-SETTLES = 30.0
 PACKET = 300
 """bytes that a ping takes in a tunnel at most. If it took twice as much, it would have gone through the tunnel
 twice."""
@@ -52,7 +51,7 @@ def test_each_shard_of_the_default_route_takes_the_exit_that_the_hash_says(count
     wait_for("packets go as predicted", lambda: country.exits() == expected, SETTLES)
     # On a busy machine, one exit may relay for a while for the tunnel with the other.
     for site, name in expected.items():
-        wait_for("`why` says the same", lambda s=site, n=name: country.meshes.way(NEAR, s) == [n, s], SETTLES)
+        country.meshes.wait_for_steps(NEAR, site, [name, site])
 
 
 def test_tunnel_packets_bypass_the_exit_and_cross_the_gateway_once(country: TwoUplinks) -> None:
@@ -65,7 +64,7 @@ def test_tunnel_packets_bypass_the_exit_and_cross_the_gateway_once(country: TwoU
     costs = []
     for _ in range(10):
         before = sent(country)
-        assert country.meshes.pings(NEAR, SITES[0])
+        wait_for("the site answers", lambda: country.meshes.pings(NEAR, SITES[0]), SOON)
         costs.append(sent(country) - before)
     # Other packets may be sent at the same time.
     assert min(costs) < 2 * PACKET

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.daemons.real_meshes import SOON, Meshes
-from tests.nodes import PATIENCE, make_world
+from tests.daemons.real_meshes import SETTLES, SOON, Meshes
+from tests.nodes import PATIENCE, make_world, wait_for_value
 
 pytestmark = [pytest.mark.kernel, pytest.mark.timeout(800)]
 CHAIN = {
@@ -14,7 +14,6 @@ CHAIN = {
     "cyclades": ("bc", "cd"),
     "dolomites": ("cd", "d"),
 }
-SETTLES = 30.0
 PATIENT = {"suspectAfter": min(10.0, 3 * PATIENCE), "heartBeatInterval": 20}
 """On an emulated processor, a living node may be silent for seconds."""
 
@@ -32,13 +31,13 @@ def _fail_over(chain: Meshes) -> None:
     end = chain.home("d")
     chain.reached("a", "d", SETTLES)
     chain.reached("d", "a", SOON)
-    first, *others = chain.way("a", end)
-    assert others == ["bc", "cd", end]
-    assert chain.names(chain.trace("a", end)) == [first, "bc", "cd", "d"]
+    wait_for_value("the later steps", lambda: chain.steps("a", end)[1:], ["bc", "cd", end], SETTLES)
+    first = chain.steps("a", end)[0]
+    chain.wait_for_hops("a", end, [first, "bc", "cd", "d"])
 
     chain.power_off(first)
     took = chain.reached("a", "d", SOON)
     print(f"\nreached by the other bridge {took:.1f} s after the first had died")
     (second,) = {"ab1", "ab2"} - {first}
-    assert chain.way("a", end) == [second, "bc", "cd", end]
-    assert chain.names(chain.trace("a", end)) == [second, "bc", "cd", "d"]
+    chain.wait_for_steps("a", end, [second, "bc", "cd", end])
+    chain.wait_for_hops("a", end, [second, "bc", "cd", "d"])

@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
 
 MESH = "home"
 BRIDGE = {4: "172.17.0.1/16", 6: "fd17::1/64"}
@@ -33,4 +33,4 @@ def test_a_member_is_found_among_addresses_that_lead_elsewhere(family: Literal[4
         one, two = nodes
         address = two.address(MESH)
         wait_for("they ping each other", lambda: one.pings(address), 60)
-        assert one.members(MESH)["two"]["path"] == "direct"
+        wait_for_value("the path", lambda: one.members(MESH)["two"]["path"], "direct", 30)

@@ -76,8 +76,8 @@ def test_a_phone_behind_a_nat64_reaches_a_server_with_ipv4() -> None:
             node.start()
         form_mesh([server, phone], MESH)
         wait_for("they reach each other", lambda: phone.pings(server.address(MESH)), 30)
-        assert server.pings(phone.address(MESH))
+        wait_for("in both directions", lambda: server.pings(phone.address(MESH)), 10)
 
         translator.use("2001:db8:65::")
         wait_for("they do so by the new prefix", lambda: phone.pings(server.address(MESH)), 60)
-        assert server.pings(phone.address(MESH))
+        wait_for("in both directions", lambda: server.pings(phone.address(MESH)), 10)

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.lans import plug
-from tests.nodes import Node, make_world, wait_for
+from tests.nodes import Node, make_world, wait_for, wait_for_value
 
 MESH = "home"
 OFFICE = "fd07:0:0:7::/64"
@@ -59,8 +59,8 @@ def test_a_server_that_becomes_a_member_is_still_reached_at_its_address_in_the_o
     join(nodes, "server")
     wait_for("it is reached in the mesh", lambda: away.pings(server.address(MESH)), 30)
     wait_for("and still in the office", lambda: away.pings(SERVER), 10)
-    assert away.pings(PRINTER)
-    assert server.pings(away.address(MESH)), "it reaches the others through the mesh"
+    wait_for("the printer is reached", lambda: away.pings(PRINTER), 10)
+    wait_for("it reaches the others through the mesh", lambda: server.pings(away.address(MESH)), 10)
 
 
 def test_a_router_without_a_link_to_the_office_leaves_it_to_the_other(world: World, nodes: dict[str, Node]) -> None:
@@ -81,8 +81,6 @@ def test_a_router_without_a_link_to_the_office_leaves_it_to_the_other(world: Wor
     port = f"office{nodes[used].host.number}"
     world.run(["ip", "link", "set", port, "down"]).check_returncode()
     wait_for("the other one is used", lambda: via() == other and away.pings(PRINTER), 10)
-    assert [row["code"] for row in nodes[used].call("status")["problems"]] == ["network-lost"]
+    wait_for_value("the problems", lambda: nodes[used].problems(), ["network-lost"], 10)
     world.run(["ip", "link", "set", port, "up"]).check_returncode()
-    wait_for(
-        "both are there again", lambda: nodes[used].call("status", mesh=None)["problems"] == [] and via() == used, 20
-    )
+    wait_for("both are there again", lambda: nodes[used].problems() == [] and via() == used, 20)

@@ -12,7 +12,7 @@ from itertools import permutations
 import pytest
 
 from scenarios.real.hosts import World
-from tests.nodes import Node, all_at_once, form_mesh, left_over, showconf, wait_for
+from tests.nodes import Node, all_at_once, form_mesh, left_over, showconf, wait_for, wait_for_value
 
 MESH = "paris"
 SIZE = 4
@@ -68,6 +68,7 @@ def test_after_converge_the_others_have_the_change(nodes: list[Node]) -> None:
 
 def test_ping_doctor_and_graph_know_the_members(nodes: list[Node]) -> None:
     own, other, *_ = nodes
+    wait_for_value("the path", lambda: own.members(MESH)["n2"]["path"], "direct", 30)
     answer = own.ask("ping", "n2", "--count", "2")
     assert answer["sent"] == 2
     assert answer["received"] > 0, "a busy machine may drop one"

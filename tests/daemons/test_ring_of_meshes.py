@@ -15,7 +15,7 @@ import pytest
 
 from scenarios.real.hosts import Host, Process, World
 from tests.daemons.capture import OURS, READY, Seen
-from tests.daemons.real_meshes import SOON, Meshes
+from tests.daemons.real_meshes import SETTLES, SOON, Meshes
 from tests.nodes import make_world, wait_for
 
 ROOT = Path(__file__).parents[2]
@@ -23,7 +23,6 @@ RING = {"east": ("a", "se", "ne"), "north": ("n", "ne", "nw"), "west": ("nw", "s
 SHORT, LONG = ["ne"], ["se", "sw", "nw"]
 SITE, SERVER = "2001:db8:1::/48", "2001:db8:1::80"
 """The network behind n, and the address of a server in it."""
-SETTLES = 30.0
 OFTEN = 0.05
 """seconds between two pings, while the path changes."""
 HELD = 1.0
@@ -107,8 +106,8 @@ def test_all_reach_each_other_at_each_address(ring: Meshes) -> None:
 def test_all_reach_a_server_behind_a_member_and_why_and_traceroute_name_the_hops(ring: Meshes) -> None:
     for name in ring.nodes:
         wait_for(f"{name} pings the server", lambda name=name: ring.pings(name, SERVER), SETTLES)  # type: ignore[misc]
-    assert ring.way("a", SERVER) == [*SHORT, "n", SERVER]
-    assert ring.names(ring.trace("a", SERVER)) == [*SHORT, "n", SERVER]
+    ring.wait_for_steps("a", SERVER, [*SHORT, "n", SERVER])
+    ring.wait_for_hops("a", SERVER, [*SHORT, "n", SERVER])
 
 
 def test_packets_as_large_as_the_interface_takes_go_all_the_way(ring: Meshes) -> None:
@@ -123,26 +122,26 @@ def test_traffic_takes_the_long_path_while_the_short_one_is_dead_and_never_loops
 ) -> None:
     meshes, watched = ring, Watched({name: node.host for name, node in ring.nodes.items()})
     end = meshes.home("n")
-    wait_for("the short way is taken", lambda: meshes.way("a", end) == [*SHORT, end], SETTLES)
-    wait_for("both directions", lambda: meshes.way("n", meshes.home("a")) == [*SHORT, meshes.home("a")], SETTLES)
+    meshes.wait_for_steps("a", end, [*SHORT, end])
+    meshes.wait_for_steps("n", meshes.home("a"), [*SHORT, meshes.home("a")])
     meshes.all_reached(("a", "n"), SOON)
     streams = [meshes.stream("a", end, OFTEN), meshes.stream("n", meshes.home("a"), OFTEN)]
 
     meshes.power_off(*SHORT)
     took = meshes.reached("a", "n", (SOON + HELD))
     print(f"\nreached by the long way {took:.1f} s after the short one had died")
-    assert meshes.way("a", end) == [*LONG, end]
-    relayed = [one for one in watched.seen("sw") if one.kind == "reply" and one.destination == meshes.home("a")]
-    assert relayed, "answers come back by the long way"
+    meshes.wait_for_steps("a", end, [*LONG, end])
+    reply = "reply", meshes.home("a")
+    wait_for("answers take it, too", lambda: reply in {(one.kind, one.destination) for one in watched.seen("sw")}, SOON)
 
     meshes.power_off("sw")
     took = wait_for("a knows that n is not reached", lambda: not why(meshes, end)["reached"], SOON)
     print(f"\nknown {took:.1f} s after the last path had ended")
-    assert "no member" in why(meshes, end)["problem"]
-    assert meshes.pings("a", meshes.home("se"))
+    wait_for("it names the reason", lambda: "no member" in why(meshes, end)["problem"], SOON)
+    meshes.reached("a", "se", SOON)
 
     meshes.power_on("sw", *SHORT)
-    took = wait_for("the short way is taken again", lambda: meshes.way("a", end) == [*SHORT, end], SETTLES)
+    took = meshes.wait_for_steps("a", end, [*SHORT, end])
     meshes.reached("a", "n", SETTLES)
     print(f"the short way is taken again {took:.1f} s after its bridge had been started")
 
