@@ -6,8 +6,6 @@ or else the userspace one.
 
 from __future__ import annotations
 
-from functools import partial
-
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.edges.wireguard.kernel import KernelBackend
 from smeg.edges.wireguard.userspace import UserspaceBackend
@@ -16,7 +14,7 @@ from smeg.model.device import Backend, InterfaceSpec
 
 KINDS = ("auto", "kernel", "userspace", "dry-run")
 
-_NEXT_MAY_DO = ("no-backend", "no-permission", "interface-taken")
+_TRY_NEXT = ("no-backend", "no-permission", "interface-taken")
 """After one of these errors, `auto` tries the next backend. Any other error, such as a port in use, would occur there
 too."""
 
@@ -32,20 +30,12 @@ def open_backend(kind: str, program: str, spec: InterfaceSpec) -> Backend:
         case "auto":
             return _first_that_works(program, spec)
         case "kernel":
-            return _kernel(spec)
+            return _opened(KernelBackend(), spec)
         case "userspace":
-            return _userspace(spec, program)
+            return _opened(UserspaceBackend(program), spec)
         case "dry-run":
             return _opened(DryRunBackend(), spec)
     raise LocalError("bad-backend", f"there is no WireGuard backend {kind!r}", f"choose one of {', '.join(KINDS)}")
-
-
-def _kernel(spec: InterfaceSpec) -> Backend:
-    return _opened(KernelBackend(), spec)
-
-
-def _userspace(spec: InterfaceSpec, program: str) -> Backend:
-    return _opened(UserspaceBackend(program), spec)
 
 
 def _opened(backend: Backend, spec: InterfaceSpec) -> Backend:
@@ -55,11 +45,11 @@ def _opened(backend: Backend, spec: InterfaceSpec) -> Backend:
 
 def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
     refusals: list[LocalError] = []
-    for opened in (_kernel, partial(_userspace, program=program)):
+    for backend in (KernelBackend(), UserspaceBackend(program)):
         try:
-            return opened(spec)
+            return _opened(backend, spec)
         except LocalError as error:
-            if error.problem.code not in _NEXT_MAY_DO:
+            if error.problem.code not in _TRY_NEXT:
                 raise
             refusals.append(error)
     taken = [refusal.problem for refusal in refusals if refusal.problem.code == "interface-taken"]

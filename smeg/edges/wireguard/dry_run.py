@@ -13,8 +13,7 @@ from zlib import crc32
 
 from smeg.device.simulated import Simulated
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.netlink_errors import device_gone
-from smeg.edges.wireguard.rtnetlink import check_mtu, check_name
+from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, SetInterface, Table
 from smeg.model.forwarding import Forwarding, Setting
 

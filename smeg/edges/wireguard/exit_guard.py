@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses, ip_network
 from pathlib import Path
 
@@ -19,8 +19,9 @@ from smeg.edges.system.interfaces import HostAddress, ipv4_addresses, ipv6_addre
 from smeg.edges.wireguard.exit_filter import FAMILY, TABLE, exit_filter
 from smeg.edges.wireguard.exit_ipv4 import BLOCKED, remove_exit_routes, route_to_exit
 from smeg.edges.wireguard.host_ipv4 import first_client_port
-from smeg.edges.wireguard.route_socket import RouteSocket
-from smeg.edges.wireguard.routes import PROTOCOL, UNMARKED_TABLE, Routes
+from smeg.edges.wireguard.policy_routing import PROTOCOL, UNMARKED_TABLE
+from smeg.edges.wireguard.routes import Routes
+from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.model.host_plan import Attachment, GuardSettings
 
@@ -75,18 +76,14 @@ class ExitGuard:
         if error and self.is_active:
             raise LocalError("exit-stays", f"the rules of the exit stay: {error}", "run this as root")
         self._saved = b""
-        with suppress(FileNotFoundError):
-            self._file.unlink()
+        self._file.unlink(missing_ok=True)
         run([*_SIX, "del", *_BLOCKED_ROUTE])
         remove_exit_routes()
-        ip = RouteSocket()
-        try:
+        with closing(RouteSocket()) as ip:
             routes = Routes(ip)
             if alone:
                 routes.leave_exits()
-            routes.tidy()
-        finally:
-            ip.close()
+            routes.remove_unused_rules()
 
 
 def blocks() -> bool:

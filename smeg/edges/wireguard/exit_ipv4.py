@@ -7,8 +7,8 @@ this mark leads them into the mesh.
 from __future__ import annotations
 
 from smeg.edges.wireguard.host_ipv4 import apply
-from smeg.edges.wireguard.routes import METRIC, PROTOCOL
-from smeg.edges.wireguard.rules import EXIT_RULE, UNMARKED_TABLE
+from smeg.edges.wireguard.policy_routing import EXIT_RULE, PROTOCOL, UNMARKED_TABLE
+from smeg.edges.wireguard.routes import METRIC
 from smeg.model.device import EXIT_MARK
 from smeg.model.host_plan import Attachment
 

@@ -5,57 +5,123 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, replace
 from ipaddress import IPv6Network
+from pathlib import Path
 
 from smeg.device.plan import batches
+from smeg.documents.keys import x25519_public
 from smeg.edges.system.address_guard import AddressGuard
 from smeg.edges.system.filter_keeper import FilterKeeper
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.sysctls import read_forwarding, turn_on
-from smeg.edges.wireguard.netlink_errors import device_gone
+from smeg.edges.wireguard.allowed_ips import AllowedIps
+from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone, interface_taken, no_permission
 from smeg.edges.wireguard.offer import remove_unused
-from smeg.edges.wireguard.rtnetlink import Link, LinkEditor, check_mtu, check_name, check_permission
+from smeg.edges.wireguard.routes import Routes
+from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.rules_table import RulesTable
-from smeg.errors import Problem
-from smeg.model.device import DeviceState, InterfaceSpec, Operation, RemovePeer, SetInterface, SetPeer, Table
+from smeg.errors import LocalError, Problem
+from smeg.model.device import (
+    AddAddress,
+    AddRoute,
+    DeviceState,
+    InterfaceSpec,
+    Operation,
+    RemoveAddress,
+    RemovePeer,
+    RemoveRoute,
+    SetInterface,
+    SetPeer,
+    Table,
+)
 from smeg.model.forwarding import Forwarding, Need, Setting
+
+_CAP_NET_ADMIN = 12
+
+
+@dataclass(slots=True)
+class OpenInterface:
+    """An interface that a backend has created or adopted."""
+
+    spec: InterfaceSpec
+    index: int
+    """Its index when it was opened. By the time it is closed, another interface may have its name."""
+    ip: RouteSocket
+    routes: Routes
+    filters: FilterKeeper
+    guard: AddressGuard
+
+    def link(self) -> Link:
+        """Raises `LocalError` with code `device-gone`."""
+        return self.ip.link(self.spec.name)
+
+    def remove(self) -> None:
+        """Remove the interface, and undo the changes that were made for it."""
+        self.ip.remove_link(self.index)
+        self.routes.settle(self.index, self.spec)
+        self.filters.close()
+        self.guard.close()
+        # The Exit actor has set up the guard of the IPv4 address, and the Rules actor the table.
+        AddressGuard(self.spec.name, "ip").close()
+        RulesTable(self.spec.name).remove()
+        remove_unused()
 
 
 class HostBackend(ABC):
     """Implements most of a `Backend`. Subclasses add WireGuard itself."""
 
+    link_kind: str
+    """The kind of the interfaces, as `ip -details link` shows it."""
+
     def __init__(self) -> None:
-        self._spec: InterfaceSpec | None = None
-        self._links: LinkEditor | None = None
-        self._link: Link | None = None
-        """The interface that `close` removes, as it was when it was opened."""
+        self._interface: OpenInterface | None = None
         self._watch: HostWatch | None = None
-        self._filters: FilterKeeper | None = None
-        self._guard: AddressGuard | None = None
+        self._allowed_ips = AllowedIps()
+        self._cleanup = ExitStack()
+        """The steps of `close`, which takes the last one first."""
 
     def open(self, spec: InterfaceSpec) -> None:
         """Create or adopt the interface. After a failure, it is removed."""
         check_name(spec.name)
         check_mtu(spec.name, spec.mtu)
-        check_permission(spec.name)
+        _check_permission(spec.name)
         self.close()
-        self._links = LinkEditor()
         try:
-            self._link = self._make(spec, self._links)
-            self._spec = spec
+            ip = self._cleanup.enter_context(closing(RouteSocket()))
+            link = ip.find_link(spec.name)
+            if link is None:
+                link = self._create(spec, ip)
+            elif link.kind == self.link_kind:
+                self._adopt(spec)
+            else:
+                raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {self.link_kind}")
+            filters, guard = FilterKeeper(spec.name), AddressGuard(spec.name)
+            self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip), filters, guard)
+            self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
-            self._links.settle(self._link, spec.gossip_ports, spec.behind)
-            self._watch, self._filters, self._guard = HostWatch(), FilterKeeper(spec.name), AddressGuard(spec.name)
+            interface.routes.settle(link.index, spec)
+            self._watch = self._cleanup.enter_context(closing(HostWatch()))
         except BaseException:
             self.close()
             raise
 
+    def close(self) -> None:
+        self._interface = self._watch = None
+        self._allowed_ips.forget()
+        with self._cleanup:
+            self._close_wireguard()
+
+    def read(self) -> DeviceState:
+        state = self._read_wireguard(self.read_link())
+        return replace(state, peers=self._allowed_ips.learn(state.peers))
+
     def read_link(self) -> DeviceState:
         """The state of the interface, without WireGuard's part. Raises `device-gone`."""
-        spec, links = self._on_host()
-        link = links.get(spec.name)
-        addresses, routes = links.addresses(link), links.routes.read(link.index)
+        interface = self._opened()
+        link = interface.link()
+        addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index)
         return DeviceState(
             public_key=b"",
             listen_port=0,
@@ -66,38 +132,51 @@ class HostBackend(ABC):
             peers={},
             unmarked_routes=routes[Table.UNMARKED],
             own_routes=routes[Table.OWN],
-            behind=spec.behind,
-            ruled=links.routes.ruled(link.index, addresses, routes, spec.gossip_ports, spec.behind),
+            behind=interface.spec.behind,
+            ruled=interface.routes.is_settled(link.index, addresses, routes, interface.spec),
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        spec, links = self._on_host()
+        interface = self._opened()
         for batch in batches(operations):
             match batch[0]:
                 case SetInterface(listen_port, mtu, behind):
+                    check_mtu(interface.spec.name, mtu)
                     self._configure(listen_port, mtu)
-                    self._spec = spec = replace(spec, behind=behind)
+                    interface.spec = replace(interface.spec, behind=behind)
+                case AddAddress(address):
+                    interface.ip.add_address(interface.link(), address)
+                case RemoveAddress(address):
+                    interface.ip.remove_address(interface.link(), address)
+                case AddRoute(prefix, table):
+                    interface.routes.add(interface.link(), table, prefix)
+                case RemoveRoute(prefix, table):
+                    interface.routes.remove(interface.link(), table, prefix)
                 case SetPeer() | RemovePeer():
-                    self._set_peers(each for each in batch if isinstance(each, SetPeer | RemovePeer))
-                case other:
-                    links.apply(spec.name, other)
-        links.settle_after(spec, operations)
+                    self._change_peers(each for each in batch if isinstance(each, SetPeer | RemovePeer))
+        if not all(isinstance(operation, SetPeer | RemovePeer) for operation in operations):
+            interface.routes.settle(interface.link().index, interface.spec)
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        spec, links = self._on_host()
-        links.narrow(spec.name, sizes)
+        interface = self._opened()
+        interface.routes.narrow(interface.link(), sizes)
 
     def forwarding(self) -> Forwarding:
-        return read_forwarding(self._on_host()[0].name)
+        return read_forwarding(self._opened().spec.name)
 
     def turn_on(self, setting: Setting) -> None:
-        turn_on(setting, self._on_host()[0].name)
+        turn_on(setting, self._opened().spec.name)
 
     def let_pass(self, need: Need, manage: bool) -> list[Problem]:
         """Have packet filters accept the forwarded packets in `need`, if `manage` permits to change the filters. Also
         blocks packets from outside the meshes to this interface's addresses. Returns the remaining problems."""
-        passing = self._filters.keep(need, manage) if self._filters is not None else []
-        return [*passing, *self._keep_outsiders_away()]
+        interface = self._opened()
+        problems = interface.filters.keep(need, manage)
+        link = interface.ip.find_link(interface.spec.name)
+        if link is None:
+            return list(problems)
+        addresses = (each.ip for each in interface.ip.addresses(link.index))
+        return [*problems, *interface.guard.keep(addresses, interface.spec.behind)]
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -108,20 +187,26 @@ class HostBackend(ABC):
         """Whether another program has changed something since the last call."""
         return self._watch is not None and self._watch.has_changed()
 
-    def _keep_outsiders_away(self) -> list[Problem]:
-        """Block packets to the addresses of this interface that come from outside the meshes."""
-        spec, links = self._on_host()
-        link = links.find(spec.name)
-        if self._guard is None or link is None:
-            return []
-        return self._guard.keep((each.ip for each in links.addresses(link)), spec.behind)
+    def _change_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
+        try:
+            self._set_peers(self._allowed_ips.changes(operations))
+        except LocalError:
+            self._allowed_ips.forget()
+            raise
+
+    def _opened(self) -> OpenInterface:
+        if self._interface is None:
+            raise device_gone("that was never opened, or closed since,")
+        return self._interface
+
+    # WireGuard itself.
 
     @abstractmethod
-    def close(self) -> None: ...
+    def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link: ...
 
     @abstractmethod
-    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
-        """Create the interface, or adopt an existing one."""
+    def _adopt(self, spec: InterfaceSpec) -> None:
+        """Take over the existing interface. Raises `LocalError` with code `interface-taken`."""
 
     @abstractmethod
     def _configure(self, listen_port: int, mtu: int) -> None:
@@ -129,30 +214,25 @@ class HostBackend(ABC):
         set, because setting the same key again may end the sessions."""
 
     @abstractmethod
-    def _set_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None: ...
+    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+        """Add the key, the port, the firewall mark and the peers to the state of the link."""
 
-    def _remove(self) -> None:
-        """Remove the interface, and undo the changes that were made for it."""
-        links, link, spec = self._links, self._link, self._spec
-        try:
-            if links is not None and link is not None and spec is not None:
-                links.remove(link)
-                links.settle(link, spec.gossip_ports, spec.behind)
-            # Another actor guards the IPv4 address of the interface.
-            guards = (self._guard, AddressGuard(spec.name, "ip")) if spec is not None else ()
-            for kept in (self._filters, *guards):
-                if kept is not None:
-                    kept.close()
-            if spec is not None:
-                RulesTable(spec.name).remove()
-                remove_unused()
-        finally:
-            for each in (links, self._watch):
-                if each is not None:
-                    each.close()
-            self._spec = self._links = self._link = self._watch = self._filters = self._guard = None
+    @abstractmethod
+    def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None: ...
 
-    def _on_host(self) -> tuple[InterfaceSpec, LinkEditor]:
-        if self._spec is None or self._links is None:
-            raise device_gone("that was never opened, or closed since,")
-        return self._spec, self._links
+    @abstractmethod
+    def _close_wireguard(self) -> None: ...
+
+
+def check_key(spec: InterfaceSpec, public_key: bytes) -> None:
+    """Raises `LocalError` with code `interface-taken` if an existing interface has another key than `spec`."""
+    if public_key not in (b"", x25519_public(spec.private_key)):
+        raise interface_taken(spec.name, "it has another WireGuard key")
+
+
+def _check_permission(name: str) -> None:
+    """Raises `LocalError` with code `no-permission` if this process may not change interfaces (capabilities(7))."""
+    for line in Path("/proc/self/status").read_text().splitlines():
+        field, _, value = line.partition(":")
+        if field == "CapEff" and not int(value, 16) >> _CAP_NET_ADMIN & 1:
+            raise no_permission(f"this process is not allowed to create the interface {name}")

@@ -14,8 +14,8 @@ import orjson
 from smeg.edges.system.address_guard import AddressGuard
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX, ipv4_addresses
+from smeg.edges.wireguard.policy_routing import GOSSIP_RULE, HOST_RULE, PROTOCOL, UNMARKED_RULE
 from smeg.edges.wireguard.routes import METRIC
-from smeg.edges.wireguard.rules import GOSSIP_RULE, HOST_RULE, PROTOCOL, UNMARKED_RULE
 from smeg.model.device import MARK
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.host_plan import Attachment

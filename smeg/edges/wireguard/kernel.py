@@ -7,135 +7,252 @@ key belongs to another program and is never changed. Source: the kernel's includ
 
 from __future__ import annotations
 
+import struct
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
 from dataclasses import replace
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
+from socket import AF_INET, AF_INET6, if_indextoname, if_nametoindex
 
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.edges.wireguard.attributes import attribute
-from smeg.edges.wireguard.generic_netlink import Family
-from smeg.edges.wireguard.host_backend import HostBackend
-from smeg.edges.wireguard.netlink_errors import explained, interface_taken, port_in_use
-from smeg.edges.wireguard.peer_messages import (
-    FWMARK,
-    LISTEN_PORT,
-    MESSAGE_BYTES,
-    NAME,
-    PREFIXES_IN_PIECE,
-    PRIVATE_KEY,
+from smeg.edges.wireguard.host_backend import HostBackend, check_key
+from smeg.edges.wireguard.netlink import (
+    CHANGE,
+    DUMP,
+    GET,
     U16,
     U32,
-    HeldDevice,
-    pieces,
+    Attributes,
+    Netlink,
+    attribute,
+    attributes,
+    nested,
+    number_in,
+    text_attribute,
 )
-from smeg.edges.wireguard.rtnetlink import Link, LinkEditor
+from smeg.edges.wireguard.netlink_errors import explained, port_in_use
+from smeg.edges.wireguard.preshared import NO_KEY, preshared
+from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.device import (
-    MARK,
-    DeviceState,
-    InterfaceSpec,
-    PeerStats,
-    RemovePeer,
-    SetPeer,
-)
+from smeg.model.device import MARK, DeviceState, InterfaceSpec, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.ipv4 import mapped, plain
 
-__all__ = ["KIND", "MESSAGE_BYTES", "PREFIXES_IN_PIECE", "KernelBackend"]
+MESSAGE_BYTES = 32 << 10
+"""The approximate size of a message with peers in bytes. The length of an attribute has only 16 bits."""
+PREFIXES_IN_PIECE = 512
+"""The most prefixes of one peer in one message. Further messages have the others."""
 
-KIND = "wireguard"
+_NETLINK_GENERIC = 16
+_GENERIC_HEADER = struct.Struct("=BBxx")
+"""The command, and the version of the family."""
+_CONTROLLER, _GET_FAMILY, _FAMILY_ID, _FAMILY_NAME = 16, 3, 1, 2
+"""The family that finds other families by their name, with its command and attributes."""
 _GET_DEVICE, _SET_DEVICE = 0, 1
+_NAME, _PRIVATE_KEY, _PUBLIC_KEY, _LISTEN_PORT, _FWMARK, _PEERS = 2, 3, 4, 6, 7, 8
+"""Attributes of a device."""
+_PEER_KEY, _PRESHARED_KEY, _FLAGS, _ENDPOINT, _KEEPALIVE = 1, 2, 3, 4, 5
+_LAST_HANDSHAKE, _RECEIVED, _SENT, _ALLOWED_IPS = 6, 7, 8, 9
+"""Attributes of a peer."""
+_FAMILY, _ADDRESS, _LENGTH = 1, 2, 3
+"""Attributes of an allowed IP."""
+
+_REMOVE = 1
+_REPLACE_ALLOWED_IPS = 2
+
+_TIME = struct.Struct("=qq")
+_PORT = struct.Struct(">H")
+_NOTHING = memoryview(b"")
+_PeerParts = dict[bytes, list[Attributes]]
+"""The attributes of each peer, by public key. A peer whose prefixes do not fit into one message has several parts."""
 
 
 class KernelBackend(HostBackend):
     """A `Backend` for the kernel's own WireGuard. It raises the errors that `Backend` documents."""
 
     kind = "kernel"
+    link_kind = "wireguard"
 
     def __init__(self) -> None:
         super().__init__()
-        self._wireguard: Family | None = None
-        self._allowed_ips = AllowedIps()
-
-    def read(self) -> DeviceState:
-        found, held = self.read_link(), self._held(self._on_host()[0].name)
-        peers = self._allowed_ips.learn(held.peers())
-        return replace(found, public_key=held.public_key, listen_port=held.listen_port, fwmark=held.fwmark, peers=peers)
+        self._netlink: Netlink | None = None
+        self._family = 0
+        """The id of WireGuard's family; 0 until it is needed, because it exists only once there is an interface."""
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        return self._held(self._on_host()[0].name).handshakes(time.time())
+        _, peers = self._get(self._opened().spec.name)
+        now = time.time()
+        return {key: _stats(parts[0], now) for key, parts in peers.items()}
 
-    def close(self) -> None:
-        try:
-            self._remove()
-        finally:
-            if self._wireguard is not None:
-                self._wireguard.close()
-            self._wireguard = None
-            self._allowed_ips.forget()
+    def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
+        return ip.create_link(spec.name, self.link_kind)
 
-    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
-        return self._left_behind(links, spec) or links.create(spec.name, KIND)
-
-    def _set_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
-        try:
-            for peers in pieces(self._allowed_ips.changes(operations)):
-                self._set("set peers", peers)
-        except LocalError:
-            self._allowed_ips.forget()
-            raise
-
-    def _left_behind(self, links: LinkEditor, spec: InterfaceSpec) -> Link | None:
-        """The interface, if it exists and may be adopted. Raises `LocalError` with code `interface-taken`."""
-        link = links.find(spec.name)
-        if link is None:
-            return None
-        if link.kind != KIND:
-            raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {KIND}")
-        if self._held(spec.name).public_key not in (b"", x25519_public(spec.private_key)):
-            raise interface_taken(spec.name, "it has another WireGuard key")
-        return link
+    def _adopt(self, spec: InterfaceSpec) -> None:
+        device, _ = self._get(spec.name)
+        check_key(spec, _public_key(device))
 
     def _configure(self, listen_port: int, mtu: int) -> None:
-        spec, links = self._on_host()
-        held = self._held(spec.name)
+        interface = self._opened()
+        spec = interface.spec
+        device, _ = self._get(spec.name)
         changes = b""
-        if held.public_key != x25519_public(spec.private_key):
-            changes += attribute(PRIVATE_KEY, spec.private_key.reveal())
-        if listen_port not in (0, held.listen_port):
-            changes += attribute(LISTEN_PORT, U16.pack(listen_port))
-        if held.fwmark != MARK:
-            changes += attribute(FWMARK, U32.pack(MARK))
-        with _port_named(spec.name, listen_port):
+        if _public_key(device) != x25519_public(spec.private_key):
+            changes += attribute(_PRIVATE_KEY, spec.private_key.reveal())
+        if listen_port not in (0, number_in(device, _LISTEN_PORT)):
+            changes += attribute(_LISTEN_PORT, U16.pack(listen_port))
+        if number_in(device, _FWMARK) != MARK:
+            changes += attribute(_FWMARK, U32.pack(MARK))
+        try:
             if changes:
                 self._set("set key, port and mark", changes)
-            links.bring_up(spec.name, mtu)
+            interface.ip.bring_up(spec.name, mtu)
+        except LocalError as error:
+            if error.problem.code == "port-in-use":
+                raise port_in_use(spec.name, listen_port) from error
+            raise
 
-    def _held(self, name: str) -> HeldDevice:
+    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+        device, peers = self._get(self._opened().spec.name)
+        return replace(
+            state,
+            public_key=_public_key(device),
+            listen_port=number_in(device, _LISTEN_PORT),
+            fwmark=number_in(device, _FWMARK),
+            peers={key: _peer(key, parts) for key, parts in peers.items()},
+        )
+
+    def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
+        for peers in _peer_attributes(operations):
+            self._set("set peers", peers)
+
+    def _close_wireguard(self) -> None:
+        if self._netlink is not None:
+            self._netlink.close()
+        self._netlink, self._family = None, 0
+
+    def _get(self, name: str) -> tuple[Attributes, _PeerParts]:
+        """The attributes of the device, and those of its peers."""
         with explained("read the WireGuard state", name):
-            return HeldDevice.read(self._family().read(_GET_DEVICE, _named(name)))
+            messages = self._request(_GET_DEVICE, DUMP, text_attribute(_NAME, name))
+        device: Attributes = {}
+        peers: _PeerParts = {}
+        for message in messages:
+            device |= message
+            for _, peer in attributes(message.get(_PEERS, _NOTHING)):
+                part = dict(attributes(peer))
+                peers.setdefault(bytes(part[_PEER_KEY]), []).append(part)
+        return device, peers
 
-    def _set(self, what: str, attributes: bytes) -> None:
-        spec, _ = self._on_host()
-        with explained(what, spec.name):
-            self._family().tell(_SET_DEVICE, _named(spec.name) + attributes)
+    def _set(self, what: str, changes: bytes) -> None:
+        name = self._opened().spec.name
+        with explained(what, name):
+            self._request(_SET_DEVICE, CHANGE, text_attribute(_NAME, name) + changes)
 
-    def _family(self) -> Family:
-        """WireGuard's family. It is opened late, because it exists only once there is a WireGuard interface."""
-        if self._wireguard is None:
-            self._wireguard = Family("wireguard")
-        return self._wireguard
-
-
-def _named(name: str) -> bytes:
-    return attribute(NAME, name.encode() + b"\0")
+    def _request(self, command: int, flags: int, body: bytes) -> list[Attributes]:
+        self._netlink = self._netlink or Netlink(_NETLINK_GENERIC)
+        if not self._family:
+            query = text_attribute(_FAMILY_NAME, "wireguard")
+            (family,) = _generic_request(self._netlink, _CONTROLLER, _GET_FAMILY, GET, query)
+            self._family = number_in(family, _FAMILY_ID)
+        return _generic_request(self._netlink, self._family, command, flags, body)
 
 
-@contextmanager
-def _port_named(name: str, port: int) -> Iterator[None]:
-    try:
-        yield
-    except LocalError as error:
-        if error.problem.code == "port-in-use":
-            raise port_in_use(name, port) from error
-        raise
+def _generic_request(netlink: Netlink, family: int, command: int, flags: int, body: bytes) -> list[Attributes]:
+    answers = netlink.request(family, flags, _GENERIC_HEADER.pack(command, 1) + body)
+    return [dict(attributes(answer[_GENERIC_HEADER.size :])) for answer in answers]
+
+
+# Encoding.
+
+
+def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[bytes]:
+    """The attribute with peers for each message, in order."""
+    piece: list[bytes] = []
+    size = 0
+    for operation in operations:
+        for peer in _peer_parts(operation):
+            if piece and size + len(peer) > MESSAGE_BYTES:
+                yield nested(_PEERS, piece)
+                piece, size = [], 0
+            piece.append(peer)
+            size += len(peer)
+    if piece:
+        yield nested(_PEERS, piece)
+
+
+def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
+    """A peer, split into several parts if it has many prefixes."""
+    match operation:
+        case RemovePeer(key):
+            yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_REMOVE))))
+        case SetPeer(peer, adds):
+            about = [
+                attribute(_PEER_KEY, peer.public_key),
+                attribute(_FLAGS, U32.pack(0 if adds else _REPLACE_ALLOWED_IPS)),
+                attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
+                attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
+            ]
+            if peer.endpoint is not None:
+                about.append(attribute(_ENDPOINT, _socket_address(peer.endpoint)))
+            for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_IN_PIECE):
+                prefixes = peer.allowed_ips[start : start + PREFIXES_IN_PIECE]
+                yield nested(0, (*about, nested(_ALLOWED_IPS, map(_allowed, prefixes))))
+                about = about[:1]
+
+
+def _allowed(prefix: IPv6Network) -> bytes:
+    network = plain(prefix)
+    family = attribute(_FAMILY, U16.pack(AF_INET6 if network is prefix else AF_INET))
+    address = attribute(_ADDRESS, network.network_address.packed)
+    return nested(0, (family, address, attribute(_LENGTH, bytes((network.prefixlen,)))))
+
+
+def _socket_address(endpoint: Endpoint) -> bytes:
+    """`struct sockaddr_in` or `sockaddr_in6`."""
+    host, _, zone = endpoint.host.partition("%")
+    address = ip_address(host)
+    port = _PORT.pack(endpoint.port)
+    if isinstance(address, IPv4Address):
+        return U16.pack(AF_INET) + port + address.packed + bytes(8)
+    return U16.pack(AF_INET6) + port + bytes(4) + address.packed + U32.pack(if_nametoindex(zone) if zone else 0)
+
+
+# Decoding.
+
+
+def _public_key(device: Attributes) -> bytes:
+    """Empty if the device has no key yet."""
+    return bytes(device.get(_PUBLIC_KEY, b""))
+
+
+def _endpoint(address: memoryview | None) -> Endpoint | None:
+    if address is None:
+        return None
+    (family,), (port,) = U16.unpack_from(address), _PORT.unpack_from(address, 2)
+    if family == AF_INET:
+        return Endpoint(str(IPv4Address(bytes(address[4:8]))), port)
+    host, (scope,) = str(IPv6Address(bytes(address[8:24]))), U32.unpack_from(address, 24)
+    return Endpoint(f"{host}%{if_indextoname(scope)}" if scope else host, port)
+
+
+def _peer(key: bytes, parts: list[Attributes]) -> WgPeer:
+    prefixes = [_prefix(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _NOTHING))]
+    keepalive = number_in(parts[0], _KEEPALIVE)
+    shared = preshared(bytes(parts[0].get(_PRESHARED_KEY, b"")))
+    return WgPeer(key, tuple(sorted(prefixes)), _endpoint(parts[0].get(_ENDPOINT)), keepalive, shared)
+
+
+def _prefix(allowed: memoryview) -> IPv6Network:
+    values = dict(attributes(allowed))
+    address, length = bytes(values[_ADDRESS]), values[_LENGTH][0]
+    if number_in(values, _FAMILY) == AF_INET6:
+        return IPv6Network((address, length))
+    return mapped(IPv4Network((address, length)))
+
+
+def _stats(peer: Attributes, now: float) -> PeerStats:
+    """`now` is wall-clock seconds, because WireGuard reports the wall-clock time of a handshake."""
+    seconds, nanoseconds = _TIME.unpack(peer.get(_LAST_HANDSHAKE, bytes(_TIME.size)))
+    at = seconds + nanoseconds / 1e9
+    age = max(now - at, 0.0) if at else None
+    return PeerStats(_endpoint(peer.get(_ENDPOINT)), age, number_in(peer, _RECEIVED), number_in(peer, _SENT))

@@ -1,4 +1,7 @@
-"""Sends requests to the kernel by netlink, on a blocking socket."""
+"""Sends requests to the kernel by netlink, on a blocking socket, and encodes and decodes their attributes.
+
+`rtnetlink` has the messages about links, addresses and routes, and `kernel` those about WireGuard. Source: netlink(7).
+"""
 
 from __future__ import annotations
 
@@ -6,38 +9,35 @@ import errno
 import os
 import socket
 import struct
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterable, Iterator
 
-REQUEST = 0x001
-ACK = 0x004
-DUMP = 0x300
-_REPLACE = 0x100
-_EXCLUSIVE = 0x200
-_CREATE = 0x400
-_APPEND = 0x800
+CHANGE = 0x005
+CREATE = CHANGE | 0x600
+APPEND = CHANGE | 0xC00
+GET = 0x001
+DUMP = 0x301
+"""The flags of each kind of request. `CHANGE` sets or removes an object, and is acknowledged. `CREATE` fails if the
+object exists. `GET` asks for one object, `DUMP` for a list."""
 
-FLAGS = {
-    "add": REQUEST | ACK | _CREATE | _EXCLUSIVE,
-    "append": REQUEST | ACK | _CREATE | _APPEND,
-    "replace": REQUEST | ACK | _CREATE | _REPLACE,
-    "set": REQUEST | ACK,
-    "del": REQUEST | ACK,
-    "get": REQUEST | ACK,
-    "dump": REQUEST | DUMP,
-}
-"""The flags of a request for each command: linux/netlink.h."""
+U16, U32 = struct.Struct("=H"), struct.Struct("=I")
+Attributes = dict[int, memoryview]
+"""Values by the type of their attribute."""
 
+_ATTRIBUTE = struct.Struct("=HH")
+"""The length and the type of an attribute."""
+_NESTED = 0x8000
+_TYPE_BITS = 0x3FFF
 _HEADER = struct.Struct("=IHHII")
-HEADER_BYTES = _HEADER.size
 _ERROR_NUMBER = struct.Struct("=i")
 _IS_ERROR = 2
 _IS_DONE = 3
 _HAS_MORE = 0x002
-_CHANGED_MEANWHILE = 0x010
+_DUMP_INTERRUPTED = 0x010
 
 _LONGEST_ANSWER = 1 << 16
 """bytes. The kernel puts at most 32 KiB into one answer."""
-_PATIENCE = 30.0
+_TIMEOUT = 30.0
 """seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
 _ATTEMPTS = 5
 """The most attempts to read a list that changes meanwhile."""
@@ -52,59 +52,93 @@ class Netlink:
 
     def __init__(self, protocol: int) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
-        self._socket.settimeout(_PATIENCE)
+        self._socket.settimeout(_TIMEOUT)
         self._socket.bind((0, 0))
-        self._number = 0
+        self._sequence = 0
 
     def close(self) -> None:
         self._socket.close()
 
-    def be_strict(self) -> bool:
-        """Have the kernel filter its answers by the fields of a request, if it can (since 4.20). Returns whether it
-        can."""
+    def filter_dumps(self) -> None:
+        """Have the kernel filter lists by the fields of the request. Kernels before 4.20 cannot, and list all."""
         try:
             self._socket.setsockopt(_SOL_NETLINK, _STRICT, 1)
         except OSError as error:
             if error.errno != errno.ENOPROTOOPT:
                 raise
-            return False
-        return True
 
-    def ask(self, kind: int, flags: int, body: bytes) -> list[bytes]:
-        """Send a request. Returns the messages of the answer, with their headers. Raises `OSError` with the kernel's
-        error number."""
-        found: list[bytes] = []
+    def request(self, kind: int, flags: int, body: bytes) -> list[memoryview]:
+        """Send a request. Returns the messages of the answer, without their netlink headers. Raises `OSError` with the
+        kernel's error number."""
+        found: list[memoryview] = []
         for _ in range(_ATTEMPTS):
-            self._number += 1
-            self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._number, 0) + body)
-            found, complete = self._answers(acknowledged=bool(flags & ACK))
+            self._sequence += 1
+            self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0) + body)
+            found, complete = self._answer()
             if complete:
                 break
         return found
 
-    def _answers(self, acknowledged: bool) -> tuple[list[bytes], bool]:
+    def _answer(self) -> tuple[list[memoryview], bool]:
         """The messages of an answer, and whether the list did not change while the kernel wrote it."""
-        found: list[bytes] = []
+        found: list[memoryview] = []
         complete = True
-        for kind, flags, message in self._received():
-            complete = complete and not flags & _CHANGED_MEANWHILE
+        for kind, flags, body in self._received():
+            complete = complete and not flags & _DUMP_INTERRUPTED
             if kind in (_IS_ERROR, _IS_DONE):
-                code = _ERROR_NUMBER.unpack_from(message, HEADER_BYTES)[0] if len(message) > HEADER_BYTES else 0
+                code = _ERROR_NUMBER.unpack_from(body)[0] if body else 0
                 if code < 0:
                     raise OSError(-code, os.strerror(-code))
                 break
-            found.append(message)
-            if not flags & _HAS_MORE and not acknowledged:
+            found.append(body)
+            if not flags & _HAS_MORE:
                 break
         return found, complete
 
-    def _received(self) -> Iterator[tuple[int, int, bytes]]:
-        """The type, the flags and the bytes of each message that answers the last request."""
+    def _received(self) -> Iterator[tuple[int, int, memoryview]]:
+        """The type, the flags and the body of each message that answers the last request."""
         while True:
-            data = self._socket.recv(_LONGEST_ANSWER)
+            data = memoryview(self._socket.recv(_LONGEST_ANSWER))
             start = 0
-            while start + HEADER_BYTES <= len(data):
-                length, kind, flags, number, _ = _HEADER.unpack_from(data, start)
-                if number == self._number:
-                    yield kind, flags, data[start : start + length]
-                start += max((length + 3) & ~3, HEADER_BYTES)
+            while start + _HEADER.size <= len(data):
+                length, kind, flags, sequence, _ = _HEADER.unpack_from(data, start)
+                if sequence == self._sequence:
+                    yield kind, flags, data[start + _HEADER.size : start + length]
+                start += max((length + 3) & ~3, _HEADER.size)
+
+
+def attribute(kind: int, value: bytes) -> bytes:
+    length = _ATTRIBUTE.size + len(value)
+    return _ATTRIBUTE.pack(length, kind) + value + bytes(-length % 4)
+
+
+def nested(kind: int, values: Iterable[bytes]) -> bytes:
+    return attribute(kind | _NESTED, b"".join(values))
+
+
+def attributes(data: memoryview) -> Iterator[tuple[int, memoryview]]:
+    """The type and the value of each attribute."""
+    start = 0
+    while start + _ATTRIBUTE.size <= len(data):
+        length, kind = _ATTRIBUTE.unpack_from(data, start)
+        yield kind & _TYPE_BITS, data[start + _ATTRIBUTE.size : start + length]
+        start += max((length + 3) & ~3, _ATTRIBUTE.size)
+
+
+def text_attribute(kind: int, text: str) -> bytes:
+    return attribute(kind, text.encode() + b"\0")
+
+
+def text_in(found: Attributes, kind: int) -> str:
+    """The value of a text attribute; empty if it is missing."""
+    return bytes(found.get(kind, b"")).rstrip(b"\0").decode(errors="replace")
+
+
+def number_in(found: Attributes, kind: int) -> int:
+    """The value of an unsigned attribute of any size; 0 if it is missing."""
+    return int.from_bytes(found.get(kind, b""), sys.byteorder)
+
+
+def nested_in(found: Attributes, kind: int) -> Attributes:
+    """The attributes inside an attribute; none if it is missing."""
+    return dict(attributes(found[kind])) if kind in found else {}

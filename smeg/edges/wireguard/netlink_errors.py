@@ -1,4 +1,4 @@
-"""Turns errors of netlink and the system into messages that tell a person what to do."""
+"""The errors of the backends, with messages that tell a person what to do."""
 
 from __future__ import annotations
 
@@ -8,8 +8,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from smeg.errors import LocalError
+from smeg.model.device import MAX_INTERFACE_NAME
 
-_WHO = "`ss -lunp` shows which program uses it"
+MIN_MTU = 1280
+"""bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
+MAX_MTU = 65535
+"""bytes"""
+_PORT_HINT = "`ss -lunp` shows which program uses it"
 GONE = (errno.ENODEV, errno.ENXIO)
 """These errors mean that the interface does not exist any more."""
 
@@ -44,7 +49,7 @@ def failure(number: int, what: str, where: str, codes: dict[int, str] | None = N
     if number in GONE:
         return device_gone(where)
     if number == errno.EADDRINUSE:
-        return LocalError("port-in-use", message, _WHO)
+        return LocalError("port-in-use", message, _PORT_HINT)
     return LocalError("device-failed", message)
 
 
@@ -65,9 +70,25 @@ def interface_taken(name: str, why: str) -> LocalError:
 
 def port_in_use(name: str, port: int) -> LocalError:
     message = f"UDP port {port} is in use, so {name} cannot listen on it"
-    return LocalError("port-in-use", message, _WHO)
+    return LocalError("port-in-use", message, _PORT_HINT)
 
 
 def ipv6_disabled(name: str) -> LocalError:
     hint = f"enable it: `sysctl net.ipv6.conf.{name}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`"
     return LocalError("ipv6-disabled", f"IPv6 is disabled on the interface {name}, but the mesh needs it", hint)
+
+
+def check_name(name: str) -> None:
+    """Raises `LocalError` with code `bad-interface-name` if Linux does not accept the name, or if it cannot be a file
+    name."""
+    fits = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
+    if not fits or any(character in "/:%" or character.isspace() or not character.isprintable() for character in name):
+        hint = f"at most {MAX_INTERFACE_NAME} bytes, no space, '/', ':' or '%'"
+        raise LocalError("bad-interface-name", f"{name!r} cannot name an interface", hint)
+
+
+def check_mtu(name: str, mtu: int) -> None:
+    """Raises `LocalError` with code `bad-mtu` if the MTU is out of range."""
+    if not MIN_MTU <= mtu <= MAX_MTU:
+        hint = f"choose {MIN_MTU} to {MAX_MTU}; below that, the kernel turns off IPv6 on the interface"
+        raise LocalError("bad-mtu", f"{name} cannot have an MTU of {mtu} bytes", hint)

@@ -30,7 +30,7 @@ from smeg.device.relaying import (
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
-from smeg.edges.wireguard.relay_rules import RelayRules
+from smeg.edges.wireguard.relay_table import RelayTable
 from smeg.model.device import MARK
 
 _SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
@@ -42,7 +42,7 @@ _HEADER = struct.Struct(">HHHH")
 _PASSED = (0x01000000, 0x02000000, 0x03000000, int.from_bytes(MAGIC))
 _DATA = 0x04000000
 """The first four octets of WireGuard's packets, as a number."""
-_LOAD_HEADER, _HALF_AT, _WORD_AT, _HALF, _EQUAL, _ANY_BIT, _RETURN = 0xB1, 0x48, 0x40, 0x28, 0x15, 0x45, 0x06
+_LOAD_HEADER, _HALF_AT, _WORD_AT, _EQUAL, _RETURN = 0xB1, 0x48, 0x40, 0x15, 0x06
 """Instructions of linux/bpf_common.h. `_LOAD_HEADER` makes the size of an IPv4 header the offset of `_HALF_AT` and
 `_WORD_AT`."""
 _SO_ATTACH_FILTER, _SOL_RAW, _IPV6_CHECKSUM = 26, 255, 7
@@ -57,7 +57,7 @@ _MOST = 512
 class WireGuardPort:
     def __init__(self, port: int) -> None:
         self._port = port
-        self._rules = RelayRules(port)
+        self._table = RelayTable(port)
         self._sockets: dict[int, socket.socket] = {}
         with suppress(OSError):
             for family in (socket.AF_INET, socket.AF_INET6):
@@ -96,15 +96,15 @@ class WireGuardPort:
 
     def speed_up(self, flows: Collection[Flow]) -> None:
         """Have the kernel pass on these packets, as far as it can. The others are still received here."""
-        self._rules.set(flows)
+        self._table.set(flows)
 
     def left(self) -> Collection[Flow]:
         """The packets that the kernel still passes on for an earlier daemon."""
-        return self._rules.left() if self.opened else ()
+        return self._table.left() if self.opened else ()
 
     def forget(self) -> None:
         """Have the kernel pass on nothing any more."""
-        self._rules.close()
+        self._table.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """The packets that have arrived, each with its source."""

@@ -1,45 +1,67 @@
-"""Creates and removes interfaces and sets their addresses, by rtnetlink. The kernel and userspace backends share this.
+"""Reads and changes the kernel's links, and their IPv6 addresses, routes and routing rules, by rtnetlink.
 
-It handles only IPv6. The interface's routes are in `routes`. It contains nothing about WireGuard.
+It only encodes requests and explains errors. `routes` decides which routes and rules there are. Source: rtnetlink(7),
+linux/rtnetlink.h and linux/fib_rules.h.
 """
 
 from __future__ import annotations
 
 import errno
-from collections.abc import Mapping
+import struct
 from dataclasses import dataclass
-from ipaddress import IPv6Interface, IPv6Network
+from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network, ip_address
 from pathlib import Path
-from socket import AF_INET6
-from typing import TYPE_CHECKING, Any
+from socket import AF_INET, AF_INET6, IPPROTO_TCP, NETLINK_ROUTE
 
-from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, no_permission
-from smeg.edges.wireguard.route_socket import RouteSocket
-from smeg.edges.wireguard.routes import Routes, check_ipv6
-from smeg.errors import LocalError
-from smeg.model.device import (
-    MAX_INTERFACE_NAME,
-    AddAddress,
-    AddRoute,
-    InterfaceSpec,
-    Operation,
-    RemoveAddress,
-    RemoveRoute,
-    SetInterface,
-    Table,
+from smeg.edges.wireguard.netlink import (
+    APPEND,
+    CHANGE,
+    CREATE,
+    DUMP,
+    GET,
+    U32,
+    Attributes,
+    Netlink,
+    attribute,
+    attributes,
+    nested,
+    nested_in,
+    number_in,
+    text_attribute,
+    text_in,
 )
+from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
+from smeg.edges.wireguard.policy_routing import PROTOCOL, RoutingRule
+from smeg.model.device import MARK
 
-if TYPE_CHECKING:
-    from types import TracebackType
-
-MIN_MTU = 1280
-"""bytes. With a smaller MTU, Linux disables IPv6 on an interface (RFC 8200, section 5)."""
-MAX_MTU = 65535
-"""bytes"""
-
+_NEW_LINK, _DEL_LINK, _GET_LINK = 16, 17, 18
+_LINK = struct.Struct("=BxHiII")
+"""Family, type, index, flags, and the flags to change."""
+_IFLA_IFNAME, _IFLA_MTU, _IFLA_LINKINFO, _IFLA_INFO_KIND = 3, 4, 18, 1
 _IFF_UP = 1
+
+_NEW_ADDRESS, _DEL_ADDRESS, _GET_ADDRESS = 20, 21, 22
+_ADDRESS = struct.Struct("=BBBxI")
+"""Family, prefix length, flags, and the index of the link."""
+_IFA_ADDRESS = 1
 _IFA_F_NODAD = 2
-_CAP_NET_ADMIN = 12
+
+_NEW_ROUTE, _DEL_ROUTE, _GET_ROUTE = 24, 25, 26
+_ROUTE = struct.Struct("=BBxxxBxB4x")
+"""Family, prefix length, protocol, and type."""
+_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PRIORITY, _RTA_METRICS = 1, 4, 5, 6, 8
+_RTA_TABLE, _RTA_MARK, _RTA_VIA, _RTA_ENCAP = 15, 16, 18, 22
+_RTAX_MTU = 2
+_UNICAST = 1
+
+_NEW_RULE, _DEL_RULE, _GET_RULE = 32, 33, 34
+_RULE = struct.Struct("=BxBBxxxBI")
+"""Family, length of the source prefix, traffic class, action, and flags."""
+_FRA_SRC, _FRA_GOTO, _FRA_PRIORITY, _FRA_FWMARK, _FRA_SUPPRESS_PREFIXLEN, _FRA_TABLE = 2, 4, 6, 10, 14, 15
+_FRA_FWMASK, _FRA_PROTOCOL, _FRA_IP_PROTO, _FRA_SPORT_RANGE, _FRA_DPORT_RANGE = 16, 21, 22, 23, 24
+_TO_TABLE, _GOTO, _NO_ACTION = 1, 2, 3
+_INVERT = 2
+_PORT_RANGE = struct.Struct("=HH")
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,153 +69,252 @@ class Link:
     """An interface as the kernel lists it."""
 
     index: int
+    name: str
     kind: str
     """`wireguard`, `tun`, …; empty for hardware."""
     mtu: int
     up: bool
 
 
-class LinkEditor:
-    """A netlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
-    called."""
+@dataclass(frozen=True, slots=True)
+class KernelRoute:
+    """An IPv6 route with smegmesh's protocol number."""
+
+    table: int
+    prefix: IPv6Network
+    index: int
+    """The index of its link."""
+    metric: int
+    mtu: int = 0
+    """bytes; 0 for that of the link."""
+
+
+@dataclass(frozen=True, slots=True)
+class NextHop:
+    index: int
+    """The index of the link."""
+    neighbour: IPv4Address | IPv6Address
+    """The next router, or the destination itself if it is on the link."""
+    mtu: int
+    """bytes; 0 for that of the link."""
+
+
+class RouteSocket:
+    """An rtnetlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
+    called. All methods raise `LocalError`. Those that add or remove something do nothing if that is done already."""
 
     def __init__(self) -> None:
         with explained("open a netlink socket", "the kernel"):
-            self._ip = RouteSocket()
-        self.routes = Routes(self._ip)
-
-    def __enter__(self) -> LinkEditor:
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
+            self._netlink = Netlink(NETLINK_ROUTE)
+            self._netlink.filter_dumps()
 
     def close(self) -> None:
-        self._ip.close()
+        self._netlink.close()
 
-    def find(self, name: str) -> Link | None:
-        """The interface of this name, or None if there is none."""
-        try:
-            with explained("look for the interface", name):
-                (message,) = self._ip.link("get", ifname=name)
-        except LocalError as error:
-            if error.problem.code == "device-gone":
-                return None
-            raise
-        info = message.get_attr("IFLA_LINKINFO")
-        kind = info.get_attr("IFLA_INFO_KIND") if info is not None else None
-        return Link(int(message["index"]), str(kind or ""), int(message.get_attr("IFLA_MTU")), up=_is_up(message))
+    # Links.
 
-    def get(self, name: str) -> Link:
-        """The interface of this name. Raises `LocalError` with code `device-gone`."""
-        link = self.find(name)
+    def find_link(self, name: str) -> Link | None:
+        with explained("look for the interface", name, ignored=GONE):
+            return self._read_link(_link(0) + text_attribute(_IFLA_IFNAME, name))
+        return None
+
+    def link(self, name: str) -> Link:
+        """Raises `LocalError` with code `device-gone` if there is none of this name."""
+        link = self.find_link(name)
         if link is None:
             raise device_gone(name)
         return link
 
-    def create(self, name: str, kind: str) -> Link:
-        """Create an interface, which is down at first. Raises `LocalError`: `no-backend` if the kernel does not know
-        the kind."""
-        with explained(f"make a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
-            self._ip.link("add", ifname=name, kind=kind)
-        return self.get(name)
+    def link_at(self, index: int) -> Link:
+        with explained("look for the interface", f"interface {index}"):
+            return self._read_link(_link(index))
 
-    def remove(self, link: Link) -> None:
-        """Remove an interface with its addresses and routes, unless it is gone already. It is identified by its index,
-        because another interface may have its name by now."""
-        with explained("remove", f"interface {link.index}", ignored=GONE):
-            self._ip.link("del", index=link.index)
+    def _read_link(self, query: bytes) -> Link:
+        (answer,) = self._netlink.request(_GET_LINK, GET, query)
+        (_, _, index, flags, _), found = _unpack(_LINK, answer)
+        kind = text_in(nested_in(found, _IFLA_LINKINFO), _IFLA_INFO_KIND)
+        return Link(index, text_in(found, _IFLA_IFNAME), kind, number_in(found, _IFLA_MTU), up=bool(flags & _IFF_UP))
+
+    def create_link(self, name: str, kind: str) -> Link:
+        """The new interface is down. The error code is `no-backend` if the kernel does not know the kind."""
+        info = nested(_IFLA_LINKINFO, [text_attribute(_IFLA_INFO_KIND, kind)])
+        with explained(f"make a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
+            self._netlink.request(_NEW_LINK, CREATE, _link(0) + text_attribute(_IFLA_IFNAME, name) + info)
+        return self.link(name)
+
+    def remove_link(self, index: int) -> None:
+        """Its addresses and routes go with it."""
+        with explained("remove", f"interface {index}", ignored=GONE):
+            self._netlink.request(_DEL_LINK, CHANGE, _link(index))
 
     def bring_up(self, name: str, mtu: int) -> None:
-        """Set the MTU (bytes) if it differs, and bring the interface up. Raises `LocalError`: `bad-mtu`, `port-in-use`,
-        `device-failed`."""
-        check_mtu(name, mtu)
-        link = self.get(name)
+        """Set the MTU in bytes, and bring the interface up."""
+        link = self.link(name)
         if link.mtu != mtu:
             with explained("set the MTU", name):
-                self._ip.link("set", index=link.index, mtu=mtu)
+                self._netlink.request(_NEW_LINK, CHANGE, _link(link.index) + _number(_IFLA_MTU, mtu))
         if not link.up:
             with explained("bring up the interface", name):
-                self._ip.link("set", index=link.index, state="up")
+                self._netlink.request(_NEW_LINK, CHANGE, _link(link.index, _IFF_UP))
 
-    def addresses(self, link: Link) -> tuple[IPv6Interface, ...]:
-        """IPv6 addresses of an interface, sorted, without the link-local ones."""
-        messages: list[Any] = []
-        with explained("read the addresses", f"interface {link.index}", ignored=GONE):
-            messages = self._ip.addr("dump", family=AF_INET6, index=link.index)
-        ours = (message for message in messages if message["index"] == link.index)
-        found = (IPv6Interface((message.get_attr("IFA_ADDRESS"), message["prefixlen"])) for message in ours)
-        return tuple(sorted(address for address in found if not address.is_link_local))
+    # Addresses.
 
-    def apply(self, name: str, operation: Operation) -> None:
-        """Carry out one operation on addresses or routes. Does nothing if it is done already.
+    def addresses(self, index: int) -> tuple[IPv6Interface, ...]:
+        """The IPv6 addresses of an interface, sorted, without the link-local ones. Empty if it is gone."""
+        addresses = []
+        with explained("read the addresses", f"interface {index}", ignored=GONE):
+            for answer in self._netlink.request(_GET_ADDRESS, DUMP, _ADDRESS.pack(AF_INET6, 0, 0, index)):
+                (_, length, _, link), found = _unpack(_ADDRESS, answer)
+                if link == index:
+                    addresses.append(IPv6Interface((bytes(found[_IFA_ADDRESS]), length)))
+        return tuple(sorted(address for address in addresses if not address.is_link_local))
 
-        Raises `LocalError`: `device-gone`, `ipv6-disabled`, `no-policy-routing`, `no-permission`, `device-failed`.
-        """
-        index = self.get(name).index
-        match operation:
-            case AddAddress(address):
-                self._add_address(name, index, address)
-            case RemoveAddress(address):
-                with explained(f"remove the address {address}", name, ignored=(errno.EADDRNOTAVAIL,)):
-                    arguments = {"index": index, "family": AF_INET6}
-                    self._ip.addr("del", address=str(address.ip), prefixlen=_length(address), **arguments)
-            case AddRoute() | RemoveRoute():
-                self.routes.apply(name, index, operation)
-            case _:
-                raise TypeError(f"not about addresses or routes: {operation!r}")
-
-    def narrow(self, name: str, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        """Limit the size of packets that take these routes, in bytes."""
-        self.routes.narrow(name, self.get(name).index, sizes)
-
-    def settle(self, link: Link, gossip_ports: tuple[int, ...] = (), behind: tuple[IPv6Network, ...] = ()) -> None:
-        """Add the rules that routes need, and remove all others, also if this interface no longer exists."""
-        self.routes.settle(link.index, self.addresses(link), gossip_ports, behind)
-
-    def settle_after(self, spec: InterfaceSpec, operations: tuple[Operation, ...]) -> None:
-        """Call `settle` if any of these operations may have changed which rules are needed."""
-        changes = AddRoute | RemoveRoute | AddAddress | RemoveAddress | SetInterface
-        if any(isinstance(operation, changes) for operation in operations):
-            self.settle(self.get(spec.name), spec.gossip_ports, spec.behind)
-
-    def _add_address(self, name: str, index: int, address: IPv6Interface) -> None:
-        check_ipv6(name)
-        with explained(f"add the address {address}", name, {errno.EACCES: "ipv6-disabled"}, ignored=(errno.EEXIST,)):
+    def add_address(self, link: Link, address: IPv6Interface) -> None:
+        check_ipv6(link.name)
+        codes = {errno.EACCES: "ipv6-disabled"}
+        with explained(f"add the address {address}", link.name, codes, ignored=(errno.EEXIST,)):
             # A WireGuard link cannot answer duplicate address detection. Without it, the address is usable at once.
-            arguments = {"index": index, "family": AF_INET6, "flags": _IFA_F_NODAD}
-            self._ip.addr("add", address=str(address.ip), prefixlen=_length(address), **arguments)
+            self._netlink.request(_NEW_ADDRESS, CREATE, _address(link, address, _IFA_F_NODAD))
+
+    def remove_address(self, link: Link, address: IPv6Interface) -> None:
+        with explained(f"remove the address {address}", link.name, ignored=(errno.EADDRNOTAVAIL,)):
+            self._netlink.request(_DEL_ADDRESS, CHANGE, _address(link, address, 0))
+
+    # Routes.
+
+    def routes(self) -> list[KernelRoute]:
+        """smegmesh's routes of all interfaces and tables."""
+        with explained("read the routes", "the kernel"):
+            answers = self._netlink.request(_GET_ROUTE, DUMP, _ROUTE.pack(AF_INET6, 0, PROTOCOL, 0))
+        routes = []
+        for answer in answers:
+            (_, length, protocol, _), found = _unpack(_ROUTE, answer)
+            if protocol == PROTOCOL:
+                prefix = IPv6Network((bytes(found.get(_RTA_DST, bytes(16))), length))
+                table, index, metric = (number_in(found, kind) for kind in (_RTA_TABLE, _RTA_OIF, _RTA_PRIORITY))
+                routes.append(KernelRoute(table, prefix, index, metric, _mtu(found)))
+        return routes
+
+    def add_route(self, route: KernelRoute, interface: str) -> None:
+        """`interface` is the name for error messages."""
+        mtu = nested(_RTA_METRICS, [_number(_RTAX_MTU, route.mtu)]) if route.mtu else b""
+        with explained(f"add the route {route.prefix}", interface, ignored=(errno.EEXIST,)):
+            self._netlink.request(_NEW_ROUTE, APPEND, _route(route, _UNICAST) + mtu)
+
+    def remove_route(self, route: KernelRoute) -> None:
+        with explained(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
+            self._netlink.request(_DEL_ROUTE, CHANGE, _route(route, 0))
+
+    def next_hop(self, address: IPv4Address | IPv6Address) -> NextHop | None:
+        """Where WireGuard's own packets to an address go. None if the route leads to this host itself, to several
+        hosts, or into an encapsulation. Raises `LocalError` if there is no route."""
+        query = _ROUTE.pack(AF_INET if address.version == 4 else AF_INET6, address.max_prefixlen, 0, 0)
+        query += attribute(_RTA_DST, address.packed) + _number(_RTA_MARK, MARK)
+        with explained("find the route", str(address)):
+            (answer,) = self._netlink.request(_GET_ROUTE, GET, query)
+        (*_, kind), found = _unpack(_ROUTE, answer)
+        if kind != _UNICAST or _RTA_OIF not in found or found.keys() & {_RTA_VIA, _RTA_ENCAP}:
+            return None
+        neighbour = ip_address(bytes(found[_RTA_GATEWAY])) if _RTA_GATEWAY in found else address
+        return NextHop(number_in(found, _RTA_OIF), neighbour, _mtu(found))
+
+    # Routing rules.
+
+    def rules(self) -> list[RoutingRule] | None:
+        """smegmesh's routing rules. None if the kernel has no policy routing."""
+        with explained("read the rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
+            answers = self._netlink.request(_GET_RULE, DUMP, _RULE.pack(AF_INET6, 0, 0, 0, 0))
+            return [rule for rule in map(_read_rule, answers) if rule is not None]
+        return None
+
+    def add_rule(self, rule: RoutingRule) -> None:
+        with explained(f"add the rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):
+            self._netlink.request(_NEW_RULE, CREATE, _rule(rule))
+
+    def remove_rule(self, rule: RoutingRule) -> None:
+        with explained(f"remove the rule {rule.priority}", "policy routing", ignored=(errno.ENOENT,)):
+            self._netlink.request(_DEL_RULE, CHANGE, _rule(rule))
 
 
-def check_name(name: str) -> None:
-    """Raises `LocalError` with code `bad-interface-name` if Linux does not accept the name, or if it cannot be a file
-    name."""
-    fits = 0 < len(name.encode()) <= MAX_INTERFACE_NAME and name not in (".", "..")
-    if not fits or any(character in "/:%" or character.isspace() or not character.isprintable() for character in name):
-        hint = f"at most {MAX_INTERFACE_NAME} bytes, no space, '/', ':' or '%'"
-        raise LocalError("bad-interface-name", f"{name!r} cannot name an interface", hint)
+def check_ipv6(name: str) -> None:
+    """Raises `LocalError` with code `ipv6-disabled`."""
+    path = Path("/proc/sys/net/ipv6/conf", name, "disable_ipv6")
+    try:
+        disabled = path.read_text().strip() != "0"
+    except FileNotFoundError:
+        disabled = not Path("/proc/sys/net/ipv6").exists()
+    if disabled:
+        raise ipv6_disabled(name)
 
 
-def check_mtu(name: str, mtu: int) -> None:
-    """Raises `LocalError` with code `bad-mtu` if the MTU is out of range."""
-    if not MIN_MTU <= mtu <= MAX_MTU:
-        hint = f"choose {MIN_MTU} to {MAX_MTU}; below that, the kernel turns off IPv6 on the interface"
-        raise LocalError("bad-mtu", f"{name} cannot have an MTU of {mtu} bytes", hint)
+def _unpack(header: struct.Struct, message: memoryview) -> tuple[tuple[int, ...], Attributes]:
+    """The fields in the header of a message, and its attributes."""
+    return header.unpack_from(message), dict(attributes(message[header.size :]))
 
 
-def check_permission(name: str) -> None:
-    """Raises `LocalError` with code `no-permission` if this process may not change interfaces (capabilities(7))."""
-    for line in Path("/proc/self/status").read_text().splitlines():
-        field, _, value = line.partition(":")
-        if field == "CapEff" and not int(value, 16) >> _CAP_NET_ADMIN & 1:
-            raise no_permission(f"this process is not allowed to create the interface {name}")
+def _number(kind: int, value: int) -> bytes:
+    return attribute(kind, U32.pack(value))
 
 
-def _is_up(message: Any) -> bool:
-    return bool(int(message["flags"]) & _IFF_UP)
+def _link(index: int, flags: int = 0) -> bytes:
+    return _LINK.pack(0, 0, index, flags, flags)
 
 
-def _length(address: IPv6Interface) -> int:
-    return address.network.prefixlen
+def _address(link: Link, address: IPv6Interface, flags: int) -> bytes:
+    header = _ADDRESS.pack(AF_INET6, address.network.prefixlen, flags, link.index)
+    return header + attribute(_IFA_ADDRESS, address.ip.packed)
+
+
+def _route(route: KernelRoute, kind: int) -> bytes:
+    return (
+        _ROUTE.pack(AF_INET6, route.prefix.prefixlen, PROTOCOL, kind)
+        + attribute(_RTA_DST, route.prefix.network_address.packed)
+        + _number(_RTA_TABLE, route.table)
+        + _number(_RTA_OIF, route.index)
+        + _number(_RTA_PRIORITY, route.metric)
+    )
+
+
+def _mtu(route: Attributes) -> int:
+    return number_in(nested_in(route, _RTA_METRICS), _RTAX_MTU)
+
+
+def _rule(rule: RoutingRule) -> bytes:
+    source, _, length = rule.source.partition("/")
+    action = _TO_TABLE if rule.table else _GOTO if rule.goto else _NO_ACTION
+    message = _RULE.pack(AF_INET6, int(length or 0), rule.tos, action, _INVERT if rule.unmarked else 0)
+    message += _number(_FRA_PRIORITY, rule.priority) + attribute(_FRA_PROTOCOL, bytes((PROTOCOL,)))
+    if rule.table:
+        message += _number(_FRA_TABLE, rule.table)
+    if rule.goto:
+        message += _number(_FRA_GOTO, rule.goto)
+    if source:
+        message += attribute(_FRA_SRC, IPv6Address(source).packed)
+    if rule.suppress:
+        message += _number(_FRA_SUPPRESS_PREFIXLEN, 0)
+    if mark := MARK if rule.unmarked else rule.mark:
+        message += _number(_FRA_FWMARK, mark) + _number(_FRA_FWMASK, 0xFFFFFFFF)
+    for kind, port in ((_FRA_SPORT_RANGE, rule.source_port), (_FRA_DPORT_RANGE, rule.destination_port)):
+        if port:
+            message += attribute(kind, _PORT_RANGE.pack(port, port)) + attribute(_FRA_IP_PROTO, bytes((IPPROTO_TCP,)))
+    return message
+
+
+def _read_rule(message: memoryview) -> RoutingRule | None:
+    """None for a rule of another program."""
+    (_, length, tos, action, flags), found = _unpack(_RULE, message)
+    if number_in(found, _FRA_PROTOCOL) != PROTOCOL:
+        return None
+    mark, inverted = number_in(found, _FRA_FWMARK), bool(flags & _INVERT)
+    return RoutingRule(
+        priority=number_in(found, _FRA_PRIORITY),
+        table=number_in(found, _FRA_TABLE) if action == _TO_TABLE else 0,
+        source=f"{IPv6Address(bytes(found[_FRA_SRC]))}/{length}" if _FRA_SRC in found else "",
+        suppress=_FRA_SUPPRESS_PREFIXLEN in found and number_in(found, _FRA_SUPPRESS_PREFIXLEN) == 0,
+        unmarked=inverted and mark == MARK,
+        mark=0 if inverted else mark,
+        source_port=_PORT_RANGE.unpack(found.get(_FRA_SPORT_RANGE, bytes(4)))[0],
+        destination_port=_PORT_RANGE.unpack(found.get(_FRA_DPORT_RANGE, bytes(4)))[0],
+        goto=number_in(found, _FRA_GOTO),
+        tos=tos,
+    )

@@ -12,16 +12,15 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
-from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.edges.wireguard.host_backend import HostBackend
+from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.netlink_errors import device_gone, failure, interface_taken, port_in_use
 from smeg.edges.wireguard.programs import chosen
-from smeg.edges.wireguard.rtnetlink import Link, LinkEditor
+from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.edges.wireguard.uapi import (
     UapiDevice,
     UapiSocket,
@@ -41,13 +40,12 @@ from smeg.model.device import (
     SetPeer,
 )
 
-KIND = "tun"
 START_SECONDS = 10.0
 STOP_SECONDS = 3.0
 PAUSE_SECONDS = 0.002
 """seconds between two checks while waiting."""
 PEERS_IN_SET = 250
-COMPLAINT_SECONDS = 2.0
+ERROR_OUTPUT_SECONDS = 2.0
 """seconds that a program that failed may take to print its error again."""
 
 
@@ -55,6 +53,7 @@ class UserspaceBackend(HostBackend):
     """A `Backend` that runs `program -f NAME`. It raises the errors that `Backend` documents."""
 
     kind = "userspace"
+    link_kind = "tun"
 
     def __init__(self, program: str = "wireguard-go") -> None:
         super().__init__()
@@ -64,89 +63,66 @@ class UserspaceBackend(HostBackend):
         self._child: subprocess.Popen[bytes] | None = None
         self._adopted: OtherProcess | None = None
         """The process, if a killed daemon had started it."""
-        self._allowed_ips = AllowedIps()
-
-    def read(self) -> DeviceState:
-        found, device = self.read_link(), self._device()
-        return replace(
-            found,
-            public_key=device.public_key,
-            listen_port=device.listen_port,
-            fwmark=device.fwmark,
-            peers=self._allowed_ips.learn(device.peers),
-        )
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         return self._device().handshakes
 
-    def close(self) -> None:
-        try:
-            if self._socket is not None:
-                self._end_process(self._socket)
-                # The process removes its socket file when it exits, but not when it is killed.
-                self._socket.path.unlink(missing_ok=True)
-            self._remove()
-        finally:
-            self._socket = self._child = self._adopted = None
-            self._allowed_ips.forget()
-
-    def _make(self, spec: InterfaceSpec, links: LinkEditor) -> Link:
+    def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = UapiSocket(spec.name)
-        link = links.find(spec.name)
-        if link is not None:
-            self._adopt(spec, link, socket)
-        elif socket.answers():
+        if socket.answers():
             raise interface_taken(spec.name, f"{socket.path} is that of a device in another namespace")
-        else:
-            socket.path.unlink(missing_ok=True)
-            self._start(spec, socket)
-        return links.get(spec.name)
+        socket.path.unlink(missing_ok=True)
+        self._child = _launch(chosen(self._program), spec.name)
+        self._socket = socket
+        self._await(socket.answers, spec.name)
+        return ip.link(spec.name)
 
-    def _set_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
-        peers = self._allowed_ips.changes(operations)
-        try:
-            for start in range(0, len(peers), PEERS_IN_SET):
-                self._set("set peers", render_peers(peers[start : start + PEERS_IN_SET]))
-        except LocalError:
-            self._allowed_ips.forget()
-            raise
-
-    def _opened(self) -> tuple[InterfaceSpec, LinkEditor, UapiSocket]:
-        spec, links = self._on_host()
-        if self._socket is None:
-            raise device_gone(spec.name)
-        return spec, links, self._socket
-
-    def _device(self) -> UapiDevice:
-        _, _, socket = self._opened()
-        return parse_get(socket.get(), time.time())
-
-    def _set(self, what: str, request: bytes) -> None:
-        spec, _, socket = self._opened()
-        number = socket.set(request)
-        if number:
-            raise failure(number, what, spec.name)
-
-    def _adopt(self, spec: InterfaceSpec, link: Link, socket: UapiSocket) -> None:
-        if link.kind != KIND:
-            raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {KIND}")
+    def _adopt(self, spec: InterfaceSpec) -> None:
+        socket = UapiSocket(spec.name)
         try:
             answer, pid = socket.identify()
-            held = parse_get(answer, time.time()).public_key
+            public_key = parse_get(answer, time.time()).public_key
         except LocalError as error:
             raise interface_taken(spec.name, f"no WireGuard process answers for it: {error.problem.message}") from error
-        if held not in (b"", x25519_public(spec.private_key)):
-            raise interface_taken(spec.name, "it has another WireGuard key")
+        check_key(spec, public_key)
         self._adopted = OtherProcess.find(pid)
         # Ask for the PID again. If the process had ended before `find`, another one could have its PID by now.
         if socket.identify()[1] != pid:
             raise device_gone(spec.name)
         self._socket = socket
 
-    def _start(self, spec: InterfaceSpec, socket: UapiSocket) -> None:
-        self._child = _launch(chosen(self._program), spec.name)
-        self._socket = socket
-        self._await(socket.answers, spec.name)
+    def _read_wireguard(self, state: DeviceState) -> DeviceState:
+        device = self._device()
+        return replace(
+            state,
+            public_key=device.public_key,
+            listen_port=device.listen_port,
+            fwmark=device.fwmark,
+            peers=device.peers,
+        )
+
+    def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
+        for start in range(0, len(operations), PEERS_IN_SET):
+            self._set("set peers", render_peers(operations[start : start + PEERS_IN_SET]))
+
+    def _close_wireguard(self) -> None:
+        try:
+            if self._socket is not None:
+                self._end_process(self._socket)
+                # The process removes its socket file when it exits, but not when it is killed.
+                self._socket.path.unlink(missing_ok=True)
+        finally:
+            self._socket = self._child = self._adopted = None
+
+    def _uapi(self) -> UapiSocket:
+        return UapiSocket(self._opened().spec.name)
+
+    def _device(self) -> UapiDevice:
+        return parse_get(self._uapi().get(), time.time())
+
+    def _set(self, what: str, request: bytes) -> None:
+        if number := self._uapi().set(request):
+            raise failure(number, what, self._opened().spec.name)
 
     def _await(self, ready: Callable[[], bool], name: str) -> None:
         """Wait until `ready()` is true. Raises `LocalError` with code `no-backend` if the child process ends, or after
@@ -155,20 +131,21 @@ class UserspaceBackend(HostBackend):
         while not ready():
             ended = self._child is not None and self._child.poll() is not None
             if ended or time.monotonic() > deadline:
-                complaint = _complaint(chosen(self._program), name) if ended else ""
+                output = _error_output(chosen(self._program), name) if ended else ""
                 why = "stopped immediately" if ended else f"was not ready within {START_SECONDS:g} s"
                 hint = "check that /dev/net/tun exists and the tun module is loaded"
-                raise LocalError("no-backend", f"{self._program} -f {name} {why}{complaint and ': ' + complaint}", hint)
+                raise LocalError("no-backend", f"{self._program} -f {name} {why}{output and ': ' + output}", hint)
             time.sleep(PAUSE_SECONDS)
 
     def _configure(self, listen_port: int, mtu: int) -> None:
-        spec, links, _ = self._opened()
+        interface = self._opened()
+        spec = interface.spec
         before = self._device()
         if before.public_key != x25519_public(spec.private_key):
             self._set("set the key", render_key(spec.private_key))
         if before.fwmark != MARK:
             self._set("set the mark", render_mark(MARK))
-        links.bring_up(spec.name, mtu)
+        interface.ip.bring_up(spec.name, mtu)
         # The process binds its port when the kernel reports that the link is up. If a port is set before that, a
         # failure is not reported.
         self._await(lambda: self._device().listen_port != 0, spec.name)
@@ -177,7 +154,7 @@ class UserspaceBackend(HostBackend):
             self._set_port(listen_port, bound)
 
     def _set_port(self, wanted: int, before: int) -> None:
-        spec, _, socket = self._opened()
+        spec, socket = self._opened().spec, self._uapi()
         number = socket.set(render_port(wanted))
         if number == 0:
             return
@@ -227,7 +204,7 @@ def _environment() -> dict[str, str]:
     return {"PATH": os.environ.get("PATH", os.defpath), "LOG_LEVEL": "error", "WG_SUDO": "1"}
 
 
-def _complaint(program: str, name: str) -> str:
+def _error_output(program: str, name: str) -> str:
     """Run a failed program again, and return the last lines of its output, without the box that wireguard-go prints on
     Linux."""
     try:
@@ -238,7 +215,7 @@ def _complaint(program: str, name: str) -> str:
             stderr=subprocess.STDOUT,
             cwd="/",
             env=_environment(),
-            timeout=COMPLAINT_SECONDS,
+            timeout=ERROR_OUTPUT_SECONDS,
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired):

@@ -10,15 +10,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import cache
+from ipaddress import ip_address
 
 from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.commands import run
+from smeg.edges.system.filter_table import FilterTable
 from smeg.edges.system.host_watch import filter_generation
+from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.underlay import source_address
-from smeg.edges.wireguard.next_hops import Device, NextHop, NextHops
+from smeg.edges.wireguard.rtnetlink import Link, NextHop, RouteSocket
+from smeg.errors import LocalError
+from smeg.messages.paths import LOCALHOST
 
 LARGEST = 1500
 """bytes. Larger packets are left to the program, because the kernel has probably joined them."""
@@ -28,14 +34,16 @@ _HEADERS = 28
 """bytes of the headers of IPv4 and UDP."""
 _LEAST_DATA = 32
 """bytes of a data packet without content."""
+_LOOPBACK = 1
+"""The index of the link `lo`."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Rules:
+class _Contents:
     """The contents of the nftables table."""
 
-    devices: frozenset[Device]
-    """The devices by which packets come."""
+    links: frozenset[Link]
+    """The links by which packets arrive."""
     chains: Mapping[str, str]
     """The rule that sends packets to one destination, by the name of its chain."""
     elements: Mapping[tuple[str, str], str]
@@ -44,17 +52,18 @@ class _Rules:
 
 _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 """An element of a map, as nftables prints it."""
-_NOTHING = _Rules(frozenset(), {}, {})
+_NOTHING = _Contents(frozenset(), {}, {})
 
 
-class RelayRules:
+class RelayTable:
     """The nftables table for one port. For use from one thread."""
 
     def __init__(self, port: int) -> None:
         """`port`: WireGuard's UDP port on this host."""
         self._port = port
         self._table = f"smeg-relay-{port}"
-        self._there: _Rules | None = None
+        self._removal = FilterTable("netdev", self._table).text("")
+        self._written: _Contents | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0
         """The generation number of nftables' rules after the last change."""
@@ -64,28 +73,32 @@ class RelayRules:
         packets of all others itself.
 
         Some packets of these flows still reach the caller, who has to pass them on, too: fragments, packets that are
-        too large for the next link, packets that the kernel has joined, and those that come by an unexpected device.
+        too large for the next link, packets that the kernel has joined, and those that come by an unexpected link.
         """
-        taken, wanted = self._plan(flows)
+        try:
+            with closing(RouteSocket()) as ip:
+                passed, wanted = _plan(self._port, flows, ip)
+        except LocalError:
+            passed, wanted = frozenset(), _NOTHING
         if wanted == _NOTHING:
             self.close()
             return frozenset()
         before = filter_generation()
-        known = self._there if before == self._generation else None
-        if wanted == known:
-            return taken
-        changes = None if known is None or known.devices != wanted.devices else _changes(self._table, known, wanted)
+        present = self._written if before == self._generation else None
+        if wanted == present:
+            return passed
+        changes = None if present is None or present.links != wanted.links else _changes(self._table, present, wanted)
         worked = (changes is not None and run(["nft", "-f", "-"], changes).worked) or (
-            run(["nft", "-f", "-"], _removal(self._table) + _whole(self._table, self._port, wanted)).worked
+            run(["nft", "-f", "-"], self._removal + _whole(self._table, self._port, wanted)).worked
         )
         if not worked:
-            self._there = None
+            self._written = None
             self.close()
             return frozenset()
-        self._there = wanted
+        self._written = wanted
         # If another program has changed rules at the same time, the next call writes the whole table.
         self._generation = before + 1
-        return taken
+        return passed
 
     def left(self) -> frozenset[Flow]:
         """The flows in the rules that an earlier daemon has left."""
@@ -94,34 +107,43 @@ class RelayRules:
 
     def close(self) -> None:
         """Remove all rules."""
-        if self._there != _NOTHING:
-            run(["nft", "-f", "-"], _removal(self._table))
-            self._there = _NOTHING
+        if self._written != _NOTHING:
+            run(["nft", "-f", "-"], self._removal)
+            self._written = _NOTHING
 
-    def _plan(self, flows: Collection[Flow]) -> tuple[frozenset[Flow], _Rules]:
-        """The flows that the kernel can pass on, and the rules for that."""
-        taken: dict[tuple[str, str], Flow] = {}
-        devices: set[Device] = set()
-        chains: dict[str, str] = {}
-        try:
-            hops = NextHops()
-        except OSError:
-            return frozenset(), _NOTHING
-        with closing(hops):
-            for flow in flows:
-                arrives, leaves = hops.arriving(flow.source.host), hops.to(flow.to.host)
-                if arrives is None or leaves is None or _version(flow.source) != _version(flow.to):
-                    continue
-                chain = _chain(flow.to)
-                if chain not in chains:
-                    chains[chain] = _sending(self._port, flow.to, leaves)
-                if chains[chain]:
-                    devices.add(arrives)
-                    taken.setdefault(_element(flow), flow)
-        elements = {element: _chain(flow.to) for element, flow in taken.items()}
-        used = set(elements.values())
-        rules = _Rules(frozenset(devices), {name: rule for name, rule in chains.items() if name in used}, elements)
-        return frozenset(taken.values()), rules
+
+def _plan(port: int, flows: Collection[Flow], ip: RouteSocket) -> tuple[frozenset[Flow], _Contents]:
+    """The flows that the kernel can pass on, and the contents of the table for that."""
+    link_at = cache(ip.link_at)
+
+    @cache
+    def route_to(host: str) -> tuple[Link, NextHop] | None:
+        """None if WireGuard's packets do not leave this host directly, for example if the route leads into a mesh."""
+        with suppress(LocalError, ValueError):
+            if hop := ip.next_hop(ip_address(host)):
+                link = link_at(hop.index)
+                return (link, hop) if link.name != "lo" and not link.name.startswith(MESH_PREFIX) else None
+        return None
+
+    passed: dict[tuple[str, str], Flow] = {}
+    links: set[Link] = set()
+    chains: dict[str, str] = {}
+    for flow in flows:
+        # `LOCALHOST` stands for gossip connections.
+        is_local = flow.source.host == LOCALHOST
+        back, onward = None if is_local else route_to(flow.source.host), route_to(flow.to.host)
+        if not (is_local or back) or onward is None or _version(flow.source) != _version(flow.to):
+            continue
+        chain = _chain(flow.to)
+        if chain not in chains:
+            chains[chain] = _sending(port, flow.to, *onward)
+        if chains[chain]:
+            links.add(back[0] if back else link_at(_LOOPBACK))
+            passed.setdefault(_element(flow), flow)
+    elements = {element: _chain(flow.to) for element, flow in passed.items()}
+    used = set(elements.values())
+    contents = _Contents(frozenset(links), {name: rule for name, rule in chains.items() if name in used}, elements)
+    return frozenset(passed.values()), contents
 
 
 def _version(endpoint: Endpoint) -> int:
@@ -149,28 +171,28 @@ def _flow(found: re.Match[str]) -> Flow:
     return Flow(Endpoint(host, int(port)), number, Endpoint(_host(to), int(to_port)))
 
 
-def _sending(port: int, to: Endpoint, hop: NextHop) -> str:
+def _sending(port: int, to: Endpoint, link: Link, hop: NextHop) -> str:
     """The rule that sends a packet to an endpoint. Empty if this host has no source address for that."""
     source = source_address(to)
     if source is None:
         return ""
     ip = "ip" if source.version == 4 else "ip6"
     return (
-        f"meta length <= {min(hop.mtu, LARGEST)} {ip} daddr set {to.host} udp dport set {to.port} "
-        f'{ip} saddr set {source} udp sport set {port} fwd {ip} to {hop.neighbour} device "{hop.device.name}"'
+        f"meta length <= {min(hop.mtu or LARGEST, link.mtu, LARGEST)} {ip} daddr set {to.host} udp dport set {to.port} "
+        f'{ip} saddr set {source} udp sport set {port} fwd {ip} to {hop.neighbour} device "{link.name}"'
     )
 
 
-def _whole(table: str, port: int, rules: _Rules) -> str:
+def _whole(table: str, port: int, contents: _Contents) -> str:
     """Input for `nft -f` that makes the table."""
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
     hooks = "".join(
-        f"""  chain from-{device.index} {{
-    type filter hook ingress device "{device.name}" priority -500; policy accept;
+        f"""  chain from-{link.index} {{
+    type filter hook ingress device "{link.name}" priority -500; policy accept;
     jump arriving
   }}
 """
-        for device in sorted(rules.devices, key=lambda device: device.index)
+        for link in sorted(contents.links, key=lambda link: link.index)
     )
     # A packet for another host is routed as usual. A fragment has other data where the ports and the number would be.
     return f"""table netdev {table} {{
@@ -183,7 +205,7 @@ def _whole(table: str, port: int, rules: _Rules) -> str:
     ip6 nexthdr udp {data} ip6 saddr . udp sport . @th,96,32 vmap @flows6
   }}
 {hooks}}}
-{_changes(table, _NOTHING, rules)}"""
+{_changes(table, _NOTHING, contents)}"""
 
 
 def _joined() -> str:
@@ -203,17 +225,17 @@ def _joined() -> str:
     return "".join(f"    {rule}\n" for rule in rules)
 
 
-def _changes(table: str, there: _Rules, wanted: _Rules) -> str:
+def _changes(table: str, written: _Contents, wanted: _Contents) -> str:
     """Input for `nft -f` that changes only what differs."""
-    gone = [element for element, chain in there.elements.items() if wanted.elements.get(element) != chain]
-    new = {element: chain for element, chain in wanted.elements.items() if there.elements.get(element) != chain}
+    gone = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
+    new = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
     lines = [*_elements("delete", table, ((name, key) for name, key in gone))]
     for chain, rule in wanted.chains.items():
-        if there.chains.get(chain) != rule:
+        if written.chains.get(chain) != rule:
             lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
             lines += [f"add rule netdev {table} {chain} {each}" for each in ("jump joined", rule)]
     lines += _elements("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in new.items()))
-    lines += [f"delete chain netdev {table} {chain}" for chain in there.chains.keys() - wanted.chains.keys()]
+    lines += [f"delete chain netdev {table} {chain}" for chain in written.chains.keys() - wanted.chains.keys()]
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -224,8 +246,3 @@ def _elements(command: str, table: str, elements: Iterable[tuple[str, str]]) -> 
         by_map.setdefault(name, []).append(element)
     for name, found in by_map.items():
         yield f"{command} element netdev {table} {name} {{ {', '.join(found)} }}"
-
-
-def _removal(table: str) -> str:
-    """Commands that delete the table. nftables can only delete a table that exists, so they create it first."""
-    return f"table netdev {table} {{ }}\ndelete table netdev {table}\n"

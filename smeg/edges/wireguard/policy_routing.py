@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from ipaddress import IPv6Interface, IPv6Network
-from socket import AF_INET6, IPPROTO_TCP
-from typing import Any
 
 from smeg.model.device import EXIT_MARK, MARK
 from smeg.model.exits import GOSSIP_DSCP
@@ -35,15 +33,11 @@ MOST_SOURCES = 64
 kernel checks every rule for each packet."""
 
 _PUBLIC = IPv6Network("2000::/3")
-_INVERT = 2
-_ALL_BITS = 0xFFFFFFFF
-_TO_TABLE, _GOTO, _NOTHING = 1, 2, 3
-"""FR_ACT_* of linux/fib_rules.h."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Rule:
-    """A routing rule of smegmesh."""
+class RoutingRule:
+    """A rule of smegmesh, as `ip -6 rule` lists it."""
 
     priority: int
     table: int = 0
@@ -64,49 +58,6 @@ class Rule:
     tos: int = 0
     """The traffic class of the packets; 0 for any."""
 
-    def attributes(self) -> dict[str, Any]:
-        found: dict[str, Any] = {"family": AF_INET6, "priority": self.priority, "protocol": PROTOCOL}
-        if self.table:
-            found |= {"table": self.table, "action": _TO_TABLE}
-        elif self.goto:
-            found |= {"goto": self.goto, "action": _GOTO}
-        else:
-            found["action"] = _NOTHING
-        if self.tos:
-            found["tos"] = self.tos
-        if self.source:
-            address, _, length = self.source.partition("/")
-            found |= {"src": address, "src_len": int(length)}
-        if self.suppress:
-            found["suppress_prefixlen"] = 0
-        if self.unmarked:
-            found |= {"fwmark": MARK, "fwmask": _ALL_BITS, "flags": _INVERT}
-        elif self.mark:
-            found |= {"fwmark": self.mark, "fwmask": _ALL_BITS}
-        for name, port in (("sport_range", self.source_port), ("dport_range", self.destination_port)):
-            if port:
-                found |= {name: f"{port}:{port}", "ip_proto": IPPROTO_TCP}
-        return found
-
-    @classmethod
-    def read(cls, message: Any) -> Rule:
-        ports = (str(message.get_attr(name) or "0:0") for name in ("FRA_SPORT_RANGE", "FRA_DPORT_RANGE"))
-        source_port, destination_port = (int(port.partition(":")[0]) for port in ports)
-        source, mark = message.get_attr("FRA_SRC"), int(message.get_attr("FRA_FWMARK") or 0)
-        inverted = bool(message["flags"] & _INVERT)
-        return cls(
-            int(message.get_attr("FRA_PRIORITY") or 0),
-            int(message.get_attr("FRA_TABLE") or message["table"]) if message["action"] == _TO_TABLE else 0,
-            f"{source}/{message['src_len']}" if source else "",
-            message.get_attr("FRA_SUPPRESS_PREFIXLEN") == 0,
-            mark == MARK and inverted,
-            0 if inverted else mark,
-            source_port,
-            destination_port,
-            int(message.get_attr("FRA_GOTO") or 0),
-            int(message["tos"]),
-        )
-
 
 def own_table(index: int) -> int:
     """The number of the table for packets from an interface's own addresses."""
@@ -115,7 +66,7 @@ def own_table(index: int) -> int:
 
 def shared_rules(
     gossip_ports: Iterable[int], outside: Iterable[IPv6Interface] = (), behind: Iterable[IPv6Network] = ()
-) -> set[Rule]:
+) -> set[RoutingRule]:
     """The rules that lead to `UNMARKED_TABLE`, and those that skip it. `outside` are the host's addresses outside the
     meshes, `behind` the networks behind this host that it offers to members.
 
@@ -123,32 +74,35 @@ def shared_rules(
     because ZeroMQ cannot mark them.
     """
     rules = {
-        Rule(EXIT_RULE, UNMARKED_TABLE, mark=EXIT_MARK),
-        Rule(HOST_RULE, MAIN_TABLE, suppress=True),
-        Rule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
-        Rule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
+        RoutingRule(EXIT_RULE, UNMARKED_TABLE, mark=EXIT_MARK),
+        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=True),
+        RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
+        RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
     }
     for port in gossip_ports:
-        rules |= {Rule(GOSSIP_RULE, MAIN_TABLE, source_port=port), Rule(GOSSIP_RULE, MAIN_TABLE, destination_port=port)}
+        rules |= {
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, source_port=port),
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, destination_port=port),
+        }
     prefixes = tuple(behind)
     origins = {_origin(address, prefixes) for address in outside}
-    known = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}
-    around = {Rule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _sources(origins - known)}
+    offered = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}
+    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _sources(origins - offered)}
     # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
     # such as that of an exit, are skipped.
-    around |= {Rule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(known)}
-    if known:
-        rules.add(Rule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=True, unmarked=True))
-    return rules | around | ({Rule(END_RULE)} if around else set())
+    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(offered)}
+    if offered:
+        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=True, unmarked=True))
+    return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
 
 
-def overlay_rules() -> set[Rule]:
+def overlay_rules() -> set[RoutingRule]:
     """The rules that lead to `OVERLAY_TABLE`."""
-    return {Rule(OVERLAY_RULE, OVERLAY_TABLE, unmarked=True)}
+    return {RoutingRule(OVERLAY_RULE, OVERLAY_TABLE, unmarked=True)}
 
 
-def own_rules(index: int, addresses: Iterable[IPv6Interface]) -> set[Rule]:
-    return {Rule(OWN_RULE, own_table(index), source=f"{address.ip}/128") for address in addresses}
+def own_rules(index: int, addresses: Iterable[IPv6Interface]) -> set[RoutingRule]:
+    return {RoutingRule(OWN_RULE, own_table(index), source=f"{address.ip}/128") for address in addresses}
 
 
 def _origin(address: IPv6Interface, behind: tuple[IPv6Network, ...]) -> IPv6Network:
