@@ -24,7 +24,7 @@ from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
 from smeg.model.enforced_rules import SETTING, equal_but_for_reports
 from smeg.model.ipv4 import devices, network_of
 from smeg.model.members import Members
-from smeg.rules.enforcement import Targets, targets
+from smeg.rules.access import Targets, targets
 from smeg.rules.entities import known_entities
 from smeg.rules.signed_rules import SignedRules, rules_in, rules_of
 

@@ -7,7 +7,7 @@
     tests:
       - {from: ada, to: web-1, port: 22, reach: no}
 
-Whether the members that it names exist is checked in `naming`.
+Whether the members that it names exist is checked in `signed_rules`.
 """
 
 from __future__ import annotations

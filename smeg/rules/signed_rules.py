@@ -1,5 +1,8 @@
 """The rules of a mesh as admins sign them: the text that somebody wrote, and the ids of the nodes that it names.
 
+`check` makes them from a text, once, on the node where they are signed. Later, a member that takes the name of another
+one gains nothing. `pack` makes the value of the signed setting, and `rules_of` reads it on every member.
+
 A node that runs an older version ignores each rule that it does not understand. That never allows more, because rules
 only allow.
 """
@@ -7,22 +10,28 @@ only allow.
 from __future__ import annotations
 
 import zlib
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from difflib import get_close_matches
 from functools import cached_property, lru_cache
 
 import orjson
 
 from smeg.config.yaml_causes import BREAK
+from smeg.documents.addresses import overlay_prefix
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING
-from smeg.rules.access import Access, Names
-from smeg.rules.entities import Entity, Network, as_network, with_named_networks
-from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
+from smeg.rules.access import Access, Names, indexes
+from smeg.rules.entities import Entity, Kind, Network, as_network, contains, with_named_networks
+from smeg.rules.reading import ALL, INTERNET, MAX_TEXT, PREFIXES, VERSION, Rules, Test, read
+from smeg.rules.services import EVERYTHING, listed
 
 _MAX_UNPACKED = 8 * MAX_TEXT
 """bytes."""
+Remarks = list[tuple[int, str]]
+"""Messages, each with its line."""
 
 
 @dataclass(frozen=True)
@@ -99,3 +108,130 @@ def rules_of(setting: Setting | None) -> SignedRules:
 def rules_in(settings: Mapping[str, Setting]) -> SignedRules:
     """The rules of a mesh with these settings."""
     return rules_of(settings.get(SETTING))
+
+
+@dataclass(frozen=True, slots=True)
+class Checked:
+    signed: SignedRules
+    """The rules with the ids that belong to their names."""
+    mistakes: Remarks
+    warnings: Remarks = field(default_factory=list)
+    """Names that stand for nobody now."""
+    moved: tuple[str, ...] = ()
+    """Names that stand for other nodes than in the present rules."""
+
+
+def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
+    """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
+    reading = read(text)
+    names = _Names(reading.rules, entities, meshes, present)
+    signed = SignedRules(text, names.found)
+    if reading.mistakes or names.mistakes:
+        return Checked(signed, sorted([*reading.mistakes, *names.mistakes]))
+    access = signed.access(entities)
+    # Only a text without other mistakes can be tested.
+    failed = [(test.line, why) for test in reading.rules.tests if (why := _failure(access, test))]
+    failed += _networks_with_members(access, reading.rules)
+    return Checked(signed, sorted(failed), _warnings(access, reading.rules), tuple(names.moved))
+
+
+class _Names:
+    """The ids that belong to the names in rules."""
+
+    def __init__(
+        self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules
+    ) -> None:
+        self.found: dict[str, tuple[str, ...]] = {}
+        self.mistakes: Remarks = []
+        self.moved: list[str] = []
+        self._rules = rules
+        self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.PHONE)]
+        self._by_name: defaultdict[str, list[Entity]] = defaultdict(list)
+        for entity in self._hosts:
+            for name in {entity.name, entity.alias} - {""}:
+                self._by_name[name].append(entity)
+        for group in rules.groups:
+            if group in self._by_name:
+                line = rules.lines.get(group, 1)
+                self.mistakes.append((line, f"groups.{group}: is also the name of a member; expected another name"))
+        for name, line in rules.lines.items():
+            if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
+                continue
+            if name.startswith("mesh:"):
+                ids = [str(overlay_prefix(key)) for key, called in meshes.items() if name[5:] in (called, key)]
+                # Another admin may be in that mesh, and this one not.
+                self.found[name] = tuple(ids) or tuple(present.names.get(name, ()))
+                if not self.found[name]:
+                    words = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
+                    self.mistakes.append((line, words))
+            elif not name.startswith(PREFIXES):
+                self._host(name, line, present.names.get(name, ()))
+
+    def _host(self, name: str, line: int, before: Sequence[str]) -> None:
+        """Find the member or phone with this name or id."""
+        found = self._by_name.get(name) or [entity for entity in self._hosts if entity.is_called(name)]
+        self.found[name] = tuple(entity.id for entity in found)
+        if not found:
+            self.mistakes.append((line, self._unknown(name)))
+        elif len(found) > 1:
+            could = " or ".join(entity.alias if entity.kind is Kind.PHONE else entity.id for entity in found)
+            self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))
+        elif before and found[0].id not in before:
+            self.moved.append(name)
+
+    def _unknown(self, name: str) -> str:
+        near = [f"tag:{name}" for host in self._hosts if name in host.tags]
+        near += [ALL] if name in ("any", "everyone", "everybody") else []
+        near += get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
+        meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
+        return f"{name}: is no member, phone or group; {meant}"
+
+
+def _networks_with_members(access: Access, rules: Rules) -> Remarks:
+    """Sources that are networks with the addresses of members. The kernel would let these members in, although the rule
+    does not name them."""
+    addresses = [entity.networks[0] for entity in access.entities if entity.kind is Kind.MEMBER]
+    outside = access.where(lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate)
+    return [
+        (rule.line, f"from: {access.entities[index].name} contains members; expected `all`, or a network without them")
+        for rule in rules.allow
+        for index in indexes(access.bitmap(*rule.sources) & outside)
+        if any(contains(access.entities[index].networks[0], address) for address in addresses)
+    ]
+
+
+def _warnings(access: Access, rules: Rules) -> Remarks:
+    """The names that stand for nobody now, which may be spelt wrong."""
+    tags = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
+    sites = {f"site:{entity.site}" for entity in access.entities if entity.site}
+    found: Remarks = []
+    for rule in rules.allow:
+        for name in rule.sources:
+            if access.bitmap(name) and not access.bitmap(name) & access.initiators:
+                found.append((rule.line, f"{name}: machines there cannot begin connections to members"))
+    for name, line in rules.lines.items():
+        if name.startswith(("tag:", "site:")) and name not in tags | sites:
+            near = get_close_matches(name, sorted(tags | sites), 1)
+            found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
+        elif as_network(name) is not None and not any(
+            access.entities[at].kind is not Kind.OUTSIDE for at in indexes(access.bitmap(name))
+        ):
+            found.append((line, f"{name}: no member shares this network now"))
+    return found
+
+
+def _failure(access: Access, test: Test) -> str:
+    """Why a test does not hold; empty if it does."""
+    what = "anything" if test.services == EVERYTHING else listed(test.services)
+    sources, destinations = access.bitmap(test.source) & access.initiators, access.bitmap(test.destination)
+    wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
+    if test.reach and not (sources and destinations):
+        return f"tests: {wanted} {test.destination if sources else test.source} is nobody"
+    for source in indexes(sources):
+        for destination in indexes(destinations & ~(1 << source)):
+            rule = access.allowing(source, destination, test.services)
+            if (rule is not None) != test.reach:
+                pair = f"{access.entities[source].name} to {access.entities[destination].name}, {what}"
+                why = "no rule allows it" if rule is None else f"the rule on line {rule.line} allows it"
+                return f"tests: {pair}: {wanted} {why}"
+    return ""

@@ -10,8 +10,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 import pytest
 
 from smeg.edges.system.filter_table import FilterTable
-from smeg.edges.wireguard.exit_filter import FAMILY
-from smeg.edges.wireguard.offer_filter import TABLE, offer_filter
+from smeg.edges.wireguard.exit_guard import FAMILY
+from smeg.edges.wireguard.offer import TABLE, offer_filter
 from smeg.model.host_plan import Offered
 from smeg.model.shares import Share
 

@@ -8,8 +8,8 @@ from itertools import product
 from random import Random
 
 from scenarios.real.hosts import Host
-from smeg.edges.wireguard.rules_filter import replacing, rules_filter
-from smeg.rules.enforcement import targets
+from smeg.edges.wireguard.rules_table import replacing, rules_filter
+from smeg.rules.access import targets
 from tests.nodes import make_world, wait_for
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, WEB, key
 from tests.rules.test_access import GROUPS, MEANT, SERVICES, allows, signed

@@ -10,14 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.rules.access import indexes
+from smeg.rules.access import Target, indexes, targets
 from smeg.rules.differences import differences
-from smeg.rules.enforcement import Target, targets
 from smeg.rules.entities import Entity, Kind
-from smeg.rules.naming import check
 from smeg.rules.reading import read
 from smeg.rules.services import EVERYTHING, Service
-from smeg.rules.signed_rules import SignedRules, pack, unpack
+from smeg.rules.signed_rules import SignedRules, check, pack, unpack
 from tests.builders import QUICK
 from tests.rules.entities import ADA, BO, CY, ENTITIES, MESH, OFFICE, PHONE, SHARED, WEB, key
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.rules.naming import check
 from smeg.rules.reading import read
 from smeg.rules.services import EVERYTHING, Service, listed, read_service, united, without
+from smeg.rules.signed_rules import check
 from tests.rules.entities import ENTITIES
 
 

@@ -1,6 +1,15 @@
-"""WireGuard in the kernel or in a userspace process, and the routes of its interfaces.
+"""WireGuard interfaces, and the routes and packet filters that this host needs for them.
 
-All backends take the same operations (`smeg/model/device.py`): `kernel` uses netlink, `userspace` the socket of
-wireguard-go, and `dry_run` only keeps the state in memory. `backends` chooses one. The same tests run against each of
-them (`tests/edges/backend_conformance.py`). `docs/routing.md` says which routes are in which table.
+    backends          chooses `kernel`, `userspace` (wireguard-go, by `uapi`) or `dry_run` (in memory)
+    host_backend      what the two real backends share: the link, its addresses and its routes
+    routes            the IPv6 routes in their tables, to which the routing rules of `policy_routing` lead
+    rtnetlink         the kernel's messages for all of that, sent by `netlink`
+    host_ipv4         IPv4 addresses and routes
+    rules_table       nftables: who may reach what
+    exit_guard        nftables: internet traffic takes the exit
+    offer             nftables: this host is an exit, or shares networks
+    relay_table       nftables: this host relays packets; `port` receives the others
+
+Start with `host_backend.py`. All backends take the operations of `smeg/model/device.py`, and pass the same checks
+(`tests/edges/backend_conformance.py`).
 """

@@ -1,27 +1,49 @@
-"""The table of nftables that enforces the rules of one mesh. It stays as long as the interface, even without a
-daemon."""
+"""The table of nftables by which this host enforces the rules of a mesh. It stays as long as the mesh's interface, even
+without a daemon.
+
+Every packet of a connection is tested, in both directions, by the addresses and the port with which the connection
+began (`ct original`). So open connections end as soon as they are no longer allowed. The table only ever refuses: what
+it accepts, other tables can still refuse.
+
+The destination selects a chain `toN`. From there a search tree of chains `portsN` leads to a chain `fromN`, which looks
+the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored once.
+A verdict map cannot replace the tree: while the kernel replaces a table, it misses, and allowed connections are reset.
+"""
 
 from __future__ import annotations
 
 import socket
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from math import ceil
 
+from smeg.edges.system.address_guard import MESHES
 from smeg.edges.system.commands import run
+from smeg.edges.system.echo import SELF_TEST
+from smeg.edges.system.filter_table import FilterTable, table_name
 from smeg.edges.system.host_watch import filter_generation
-from smeg.edges.wireguard.rules_filter import (
-    RulesFilter,
-    changing,
-    closed_filter,
-    open_filter,
-    removing,
-    replacing,
-    rules_filter,
-    table_of,
-)
-from smeg.rules.enforcement import Target, Targets
+from smeg.edges.system.pings import IDENTIFIER
+from smeg.rules.access import Sources, Target, Targets
 from smeg.rules.entities import Network
-from smeg.rules.services import Service
+from smeg.rules.services import ICMP, Service
 
 _LOAD = ("nft", "-f", "-")
+_FAMILIES = {4: "ip", 6: "ip6"}
+_BRANCHES = 6
+"""rules in one chain of a search tree, at most."""
+Sets = Mapping[str, frozenset[str]]
+"""The elements of each set, by its name."""
+
+
+@dataclass(frozen=True, slots=True)
+class RulesFilter:
+    """The contents of a table: its chains, and the sets that they use. Sets can change without the chains."""
+
+    chains: str
+    sets: Sets = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        return "".join(f"  {_set(name, elements)}\n" for name, elements in self.sets.items()) + self.chains
 
 
 class RulesTable:
@@ -48,7 +70,7 @@ class RulesTable:
         return self._write(self._wanted)
 
     def remove(self) -> None:
-        run(_LOAD, removing(self._interface))
+        run(_LOAD, replacing(self._interface, None))
         self._written = None
 
     def _write(self, wanted: RulesFilter) -> str:
@@ -77,7 +99,7 @@ class RulesTable:
 
     def _list(self) -> str:
         """The table without the elements of sets, which take long to list. Empty if there is none."""
-        return run(["nft", "--terse", "--stateless", "list", "table", *table_of(self._interface).split()]).output
+        return run(["nft", "--terse", "--stateless", "list", "table", "inet", table_name(self._interface)]).output
 
 
 class DryRunRulesTable:
@@ -101,3 +123,162 @@ class DryRunRulesTable:
     def allows(self, source: Network, service: Service) -> bool:
         """Whether a source may begin a connection to this host itself."""
         return self._targets is None or any(each.is_self and each.allows(source, service) for each in self._targets)
+
+
+def replacing(interface: str, wanted: RulesFilter | None) -> str:
+    """Input for `nft` that replaces the whole table at once, or removes it."""
+    return FilterTable("inet", table_name(interface)).text(str(wanted or ""))
+
+
+def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str | None:
+    """Input for `nft` that changes only the elements that differ. None if the chains differ, too."""
+    if before.chains != after.chains:
+        return None
+    lines = [
+        f"{verb} element inet {table_name(interface)} {name} {{ {', '.join(sorted(changed))} }}\n"
+        for name, elements in after.sets.items()
+        for verb, changed in (("delete", before.sets[name] - elements), ("add", elements - before.sets[name]))
+        if changed
+    ]
+    return "".join(lines)
+
+
+def _set(name: str, elements: Collection[str]) -> str:
+    """With a size, the kernel need not pause to grow the set. When a set outgrows it, the table is replaced."""
+    size = 2 * len(elements) + 16
+    kind = "ipv4_addr" if name.endswith("4") else "ipv6_addr"
+    return f"set {name} {{ type {kind}; size {size}; elements = {{ {', '.join(sorted(elements))} }}; }}"
+
+
+def open_filter(interface: str) -> RulesFilter:
+    """Lets everything in. It makes the kernel track connections, so that rules can apply to them later."""
+    return RulesFilter(_base("arriving", "input", [f'iifname "{interface}" ct direction original accept']))
+
+
+def closed_filter(interface: str) -> RulesFilter:
+    """Lets no connection begin, until the rules are known."""
+    rule = f'iifname "{interface}" ct direction original drop'
+    return RulesFilter(_base("arriving", "input", [rule]) + _base("passing", "forward", [rule]))
+
+
+def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) -> RulesFilter:
+    """Enforces the rules for these targets, of which the last is the internet."""
+    shared = _Chains()
+    chains, towards = [], []
+    own = ""
+    for number, target in enumerate(targets):
+        name = f"to{number}"
+        own = name if target.is_self else own
+        chains.append(_chain(name, [*shared.allowing(target), "goto refused"]))
+        towards += [f"ct original {_FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
+    internet = f"to{len(chains) - 1}"
+    errors = "ct state vmap { invalid : drop, related : accept }"
+    probes = [
+        f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
+        f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
+        'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept comment "not on interfaces of WireGuard"',
+    ]
+    refused = [
+        # The other end acknowledges this packet, and gets a reset. Without it, a client that only reads would wait for
+        # ever.
+        "ct direction reply meta l4proto tcp add @ending { ct id limit rate 1/minute burst 1 packets } accept",
+        "meta l4proto tcp reject with tcp reset",
+        "reject with icmpx admin-prohibited",
+    ]
+    gossip = [f"meta l4proto tcp ct original proto-dst {gossip_port} accept"] if gossip_port else []
+    # A packet to another address has been diverted here: a query to a DNS server on the internet, for example.
+    here = [
+        *gossip,
+        "meta l4proto ipv6-icmp jump probes",
+        "jump towards",
+        f"ct status dnat goto {internet}",
+        f"goto {own}",
+    ]
+    arriving = [f'iifname != "{interface}" accept', "ct direction reply accept", *here]
+    answering = [f'oifname != "{interface}" accept', "ct direction original accept", *here]
+    passing = [
+        f'iifname != "{interface}" oifname != "{interface}" accept',
+        "jump towards",
+        f'iifname "{interface}" ct direction original oifname != "{MESHES}" goto {internet}',
+        f'oifname "{interface}" ct direction reply iifname != "{MESHES}" goto {internet}',
+    ]
+    return RulesFilter(
+        "".join(
+            [
+                "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
+                _chain("refused", refused),
+                _chain("probes", probes),
+                *shared.chains,
+                *chains,
+                _chain("towards", [errors, *towards]),
+                _base("arriving", "input", arriving),
+                _base("answering", "output", answering),
+                _base("passing", "forward", passing),
+            ]
+        ),
+        shared.sets,
+    )
+
+
+class _Chains:
+    """The chains for ports and for groups of sources."""
+
+    def __init__(self) -> None:
+        self.chains: list[str] = []
+        self.sets: dict[str, frozenset[str]] = {}
+        self._names: dict[Sources, str] = {}
+
+    def allowing(self, target: Target) -> Iterator[str]:
+        """The rules that accept packets to a target."""
+        if target.everything:
+            yield self._jump(target.everything)
+        if ICMP in target.services:
+            yield f"meta l4proto {{ icmp, ipv6-icmp }} {self._jump(target.services[ICMP])}"
+        for protocol in ("tcp", "udp"):
+            services = [(each, sources) for each, sources in target.services.items() if each.protocol == protocol]
+            if services:
+                yield self._search(services)
+
+    def _search(self, services: Sequence[tuple[Service, Sources]]) -> str:
+        """The rule at the root of a search tree for sorted services of one protocol. They may overlap."""
+        lowest, sources = services[0]
+        span = replace(lowest, last=max(service.last for service, _ in services))
+        match = f"meta l4proto {span.protocol} ct original proto-dst {span.ports}"
+        if len(services) == 1:
+            return f"{match} {self._jump(sources)}"
+        step = ceil(len(services) / _BRANCHES)
+        rules = [self._search(services[start : start + step]) for start in range(0, len(services), step)]
+        name = f"ports{len(self.chains)}"
+        self.chains.append(_chain(name, rules))
+        return f"{match} jump {name}"
+
+    def _jump(self, sources: Sources) -> str:
+        """The verdict that jumps to the chain for these sources."""
+        if sources not in self._names:
+            name = self._names[sources] = f"from{len(self._names)}"
+            self.chains.append(_chain(name, self._accepting(name, sources)))
+        return f"jump {self._names[sources]}"
+
+    def _accepting(self, chain: str, sources: Sources) -> Iterator[str]:
+        """Single addresses are in hash sets. Networks have rules of their own."""
+        for version, family in _FAMILIES.items():
+            own = [each for each in sources if each.version == version]
+            matches = sorted(str(each) for each in own if each.prefixlen < each.max_prefixlen)
+            if hosts := frozenset(_address(each) for each in own if each.prefixlen == each.max_prefixlen):
+                self.sets[f"{chain}v{version}"] = hosts
+                matches.append(f"@{chain}v{version}")
+            yield from (f"ct original {family} saddr {match} accept" for match in matches)
+
+
+def _address(host: Network) -> str:
+    """The same as `str(host.network_address)`, but much faster."""
+    return socket.inet_ntop(socket.AF_INET if host.version == 4 else socket.AF_INET6, host.network_address.packed)
+
+
+def _base(name: str, hook: str, rules: Iterable[str]) -> str:
+    return _chain(name, [f"type filter hook {hook} priority filter + 10; policy accept;", *rules])
+
+
+def _chain(name: str, rules: Iterable[str]) -> str:
+    lines = "".join(f"    {rule}\n" for rule in rules)
+    return f"  chain {name} {{\n{lines}  }}\n"
