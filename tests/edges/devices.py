@@ -40,8 +40,8 @@ def opened(kind: str, given: InterfaceSpec | None = None) -> Backend:
     return open_backend(kind, PROGRAM, given or spec())
 
 
-def run(*command: str) -> str:
-    return subprocess.run(command, check=True, capture_output=True, text=True).stdout
+def run(*command: str, given: str = "") -> str:
+    return subprocess.run(command, input=given, check=True, capture_output=True, text=True).stdout
 
 
 def code_of(action: Callable[[], object]) -> tuple[str, str]:

@@ -121,8 +121,7 @@ def addresses_outside_meshes_pass_by_the_tables_of_meshes(kind: str) -> None:
     backend.apply((SetInterface(0, 1420, wish.behind),))
     assert backend.read() == wish
     assert not any("goto" in rule or "nop" in rule for rule in rules())
-    for number in range(200):
-        run("ip", "address", "add", f"2001:db8::{number:x}/128", "dev", "lo")
+    run("ip", "-batch", "-", given="".join(f"address add 2001:db8::{number:x}/128 dev lo\n" for number in range(200)))
     backend.apply((SetInterface(0, 1420, ()),))
     assert [rule for rule in rules() if "goto" in rule] == ["21245: from 2001:db8::/64 goto 21253 proto 83"]
     backend.close()

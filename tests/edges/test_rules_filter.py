@@ -7,7 +7,6 @@ import sys
 from itertools import product
 from random import Random
 
-from scenarios.real.hosts import Host
 from smeg.edges.wireguard.rules_table import replacing, rules_filter
 from smeg.rules.access import targets
 from tests.nodes import make_world, wait_for
@@ -58,6 +57,7 @@ print("connected")
 while connection.send(b"x") and connection.recv(1):
     pass
 """
+LOAD = ["nft", "-f", "-"]
 PACKETS = [("tcp", 22), ("tcp", 25), ("tcp", 80), ("udp", 25), ("udp", 53), ("icmp", 0)]
 
 
@@ -85,7 +85,7 @@ def test_packets_pass_as_a_simple_model_says() -> None:
         random = Random(38)
         for _ in range(12):
             rules = some_rules(random)
-            load(server, rules)
+            server.run(LOAD, input=table(rules))
             asked = list(product((ADA, BO, CY), PACKETS))
             wanted = [allows(rules, source, WEB, *packet) for source, packet in asked]
             lines = [(address(source), address(WEB), *packet) for source, packet in asked]
@@ -103,8 +103,9 @@ def test_an_allowed_connection_survives_while_the_table_is_replaced() -> None:
         wait_for("the server listens", lambda: ":53 " in server.run(["ss", "-lnt6"]).stdout, 10)
         asking = client.start([sys.executable, "-u", "-c", ASKING, address(WEB)])
         wait_for("the client is connected", lambda: "connected" in asking.log.read_text(), 10)
+        text = table(rules)
         for _ in range(30):
-            load(server, rules)
+            server.run(LOAD, input=text)
         assert asking.running, asking.log.read_text()
 
 
@@ -112,6 +113,6 @@ def address(entity: object) -> str:
     return str(entity.networks[0].network_address)
 
 
-def load(host: Host, rules: list[dict[str, list[str]]]) -> None:
-    wanted = rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0)
-    host.run(["nft", "-f", "-"], input=replacing("eth0", wanted))
+def table(rules: list[dict[str, list[str]]]) -> str:
+    """Input for `nft` by which the server enforces these rules."""
+    return replacing("eth0", rules_filter("eth0", targets(signed(rules).access(ENTITIES), key("web"), [MESH]), 0))
