@@ -23,7 +23,7 @@ RETRY_INTERVAL = 5.0
 REPORT_INTERVAL = 10.0
 """seconds between two reports of how many queries there were."""
 EXPIRY_INTERVAL = 30.0
-"""seconds between two checks whether a device without a daemon has expired."""
+"""seconds between two checks whether a static client has expired."""
 SHORT_NAMES_INTERVAL, SHORT_NAMES_DELAY = 5.0, 0.5
 """seconds between two checks of which short names have another meaning on this host, and from a change of the zone
 until the next check."""
@@ -148,8 +148,8 @@ class DnsActor(Actor):
             self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
         if now >= self._short_names_at:
             self._short_names_at = now + SHORT_NAMES_INTERVAL
-            labels = frozenset(label for label, _, _ in self._zone.given())
-            self._zone.shorten(labels - self._short_names.known(labels, self._zone.meshes().keys(), now))
+            labels = frozenset(label for label, _, _ in self._zone.host_entries())
+            self._zone.set_short_names(labels - self._short_names.known(labels, self._zone.meshes().keys(), now))
             self._short_names_version = self._zone.version
 
     def _has_new_queries(self) -> bool:

@@ -25,7 +25,7 @@ MIN_WRITE_INTERVAL = 2.0
 """seconds."""
 CHECK_INTERVAL = 5.0
 """seconds between two checks: whether the file still has the names, whether the resolver gives other answers, and
-whether devices have expired."""
+whether static clients have expired."""
 
 
 def _clashing(meshes: Iterable[Network]) -> list[Network]:
@@ -73,7 +73,7 @@ class HostsActor(Actor):
         self._written_version = self._zone.version
         self._write_at, self._earliest_write = now + CHECK_INTERVAL, now + MIN_WRITE_INTERVAL
         meshes = self._zone.meshes()
-        names = without(_clashing(meshes), self._zone.given())
+        names = without(_clashing(meshes), self._zone.host_entries())
         taken = self._short_names.known([label for label, _, _ in names], meshes.keys(), now)
         try:
             if not self._file.write(names, meshes, taken, now):

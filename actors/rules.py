@@ -6,7 +6,7 @@ until then.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from actors.address import ActorKind
@@ -27,6 +27,7 @@ from smeg.model.members import Members
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import known_entities
 from smeg.rules.signed_rules import SignedRules, rules_in, rules_of
+from smeg.schedule import Schedule, act_until_settled
 
 CHECK_INTERVAL = 30.0
 """seconds between two checks of the tables. A change that the kernel reports is checked sooner."""
@@ -59,16 +60,13 @@ class _Mesh:
     state: tuple[int, str] = (0, "")
     """The version of the rules in the table, and the error if they could not be written."""
     reported: tuple[int, str] = (0, "")
+    """The state that the other members know."""
     report_at: float | None = None
 
     @property
     def knows_rules(self) -> bool:
         """A node that joins gets the rules together with the other members."""
         return self.started or len(self.members) > 1
-
-    @property
-    def update_at(self) -> float | None:
-        return self.paused_until if self.changed and self.table is not None and self.knows_rules else None
 
 
 class RulesActor(Actor):
@@ -86,6 +84,7 @@ class RulesActor(Actor):
         self._watch: HostWatch | None = None
         self._check_at: float | None = None
         self._paused_until = 0.0
+        self._deadline: float | None = None
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -114,24 +113,29 @@ class RulesActor(Actor):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        if self._check_at is not None and now >= self._check_at:
-            for mesh in self._meshes.values():
-                mesh.changed = True
-            self._check_at = now + CHECK_INTERVAL
-        for mesh in self._meshes.values():
-            if mesh.update_at is not None and now >= mesh.update_at:
-                self._update(mesh, now)
-        return [message for mesh in self._meshes.values() for message in self._report(mesh, now)]
+        out, self._deadline = act_until_settled(self._act, now)
+        return out
 
     def next_deadline(self) -> float | None:
-        times = (at for mesh in self._meshes.values() for at in (mesh.update_at, mesh.report_at))
-        return min((at for at in (self._check_at, *times) if at is not None), default=None)
+        return self._deadline
 
     def close(self) -> None:
         # The tables stay, because the interfaces may stay for the next daemon.
         if self._watch is not None:
             self.address.watch(())
             self._watch.close()
+
+    def _act(self, schedule: Schedule) -> Iterator[Message]:
+        if schedule.is_due(self._check_at):
+            for mesh in self._meshes.values():
+                mesh.changed = True
+            self._check_at = schedule.now + CHECK_INTERVAL
+        for mesh in self._meshes.values():
+            if mesh.changed and mesh.table is not None and mesh.knows_rules and schedule.is_due(mesh.paused_until):
+                self._update(mesh, mesh.table, schedule.now)
+            if schedule.is_due(mesh.report_at):
+                mesh.report_at, mesh.reported = None, mesh.state
+                yield m.RulesEnforced(mesh.id, *mesh.state)
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         return self._meshes.setdefault(mesh_id, _Mesh(mesh_id))
@@ -151,15 +155,14 @@ class RulesActor(Actor):
             self.address.watch(self._watch.descriptors)
             self._check_at = now + CHECK_INTERVAL
 
-    def _update(self, mesh: _Mesh, now: float) -> None:
-        assert mesh.table is not None, "no update is due without a table"
+    def _update(self, mesh: _Mesh, table: Table, now: float) -> None:
         mesh.changed = False
         setting = newest(mesh.evicts.values()).get(SETTING)
         signed = rules_of(setting)
         if setting is None or signed.text is None:
-            mesh.state = 0, mesh.table.enforce(None, self._gossip_port)
+            mesh.state = 0, table.enforce(None, self._gossip_port)
         else:
-            mesh.state = setting.version, mesh.table.enforce(self._targets(mesh, signed), self._gossip_port)
+            mesh.state = setting.version, table.enforce(self._targets(mesh, signed), self._gossip_port)
         ended = self.runtime.now()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         self._paused_until = ended + PAUSE_AFTER_CHECK * (ended - now)
@@ -175,9 +178,3 @@ class RulesActor(Actor):
             mesh.inputs = signed, entities, networks
             mesh.targets = targets(signed.access(entities), self._own, networks)
         return mesh.targets
-
-    def _report(self, mesh: _Mesh, now: float) -> Iterable[Message]:
-        """Report which version of the rules this host enforces, or why it cannot."""
-        if mesh.report_at is not None and now >= mesh.report_at:
-            mesh.report_at, mesh.reported = None, mesh.state
-            yield m.RulesEnforced(mesh.id, *mesh.state)

@@ -21,7 +21,7 @@ class RoutesChanged:
     version: int
     routes: tuple[Route, ...]
     own_routes: tuple[Route, ...] = ()
-    """The routes for packets from this node's own address in the mesh, if these take another path."""
+    """The routes for packets from this node's own address in the mesh, if these take another route."""
     ipv4: tuple[Route, ...] = ()
     """The IPv4 prefixes that are reached through members, as mapped IPv6 prefixes."""
     address: IPv4Interface | None = None
@@ -43,14 +43,14 @@ class RouteProblems:
 
 @dataclass(frozen=True, slots=True)
 class AdvertisementsChanged:
-    """Everything that this node advertises into a mesh. The last hop of each path is this node's own, and not signed
+    """Everything that this node advertises into a mesh. The last hop of each route is this node's own, and not signed
     yet."""
 
     mesh: str
     version: int
     advertisements: Mapping[IPv6Network, Advertisement]
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
-    """Certificates for the hops of these paths, by the mesh that the hop crosses and its bridge. They prove that the
+    """Certificates for the hops of these routes, by the mesh that the hop crosses and its bridge. They prove that the
     bridge is a member there."""
     number: int = 0
     """The number of this node's IPv4 address; 0 if it needs none."""

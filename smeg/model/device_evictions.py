@@ -1,9 +1,9 @@
-"""Evictions of devices without a daemon: the annex in which an admin publishes them, and how it is verified.
+"""Evictions of static clients: the annex in which an admin publishes them, and how it is verified.
 
-Such a device is not a member, so a `Remove` document cannot name it. Instead, the admin's node publishes an annex with
-the WireGuard keys of the evicted devices. It contains the admin's certificate, and a signature by the admin's key. So
-it is valid no matter which member publishes it. The peer that vouched for a device then drops it. Even if that peer
-does not, all other members do.
+A static client is not a member, so a `Remove` document cannot name it. Instead, the admin's node publishes an annex
+with the WireGuard keys of the evicted static clients. It contains the admin's certificate, and a signature by the
+admin's key. So it is valid no matter which member publishes it. The peer that vouched for a static client then drops
+it. Even if that peer does not, all other members do.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ NOBODY: frozenset[bytes] = frozenset()
 
 
 def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
-    """The body of the annex that evicts the devices with these WireGuard keys. There may be at most `MAX_EVICTED`."""
+    """The body of the annex that evicts the static clients with these WireGuard keys. There may be at most
+    `MAX_EVICTED`."""
     keys = sorted(devices)
     fields = {
         "admin": base64(admin.document.raw),
@@ -42,7 +43,8 @@ def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterabl
 def evicted(
     mesh: str, members: Container[NodeKey], annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> frozenset[bytes]:
-    """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
+    """The WireGuard keys of all static clients that are evicted by annexes of `members`. `wall` is in seconds since
+    1970."""
     found = [
         keys
         for node, by_label in annexes.items()
@@ -55,7 +57,7 @@ def evicted(
 
 @lru_cache(maxsize=1024)
 def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
-    """The devices that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
+    """The static clients that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
     valid."""
     try:
         return _read(mesh, body)

@@ -28,7 +28,7 @@ class Attachment:
     shared: tuple[IPv4Network, ...] = ()
     """The networks that other members share."""
     devices: IPv4Network | None = None
-    """Contains the devices without a daemon that connect to this host."""
+    """Contains the static clients that connect to this host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Offered:
     shares: tuple[Share, ...] = ()
     """The IPv4 networks."""
     devices: tuple[IPv4Network, ...] = ()
-    """Contain the devices without a daemon that reach others over IPv4 through this host."""
+    """Contain the static clients that reach others over IPv4 through this host."""
     ranges: Mapping[IPv4Network, IPv4Network] = field(default_factory=dict)
     """The shared network that each range stands for."""
 

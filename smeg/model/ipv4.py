@@ -3,7 +3,7 @@
 Each mesh has an IPv4 network, a /16. It follows from the id of the mesh, unless an admin has signed a setting that
 names another one. A member that needs an IPv4 address publishes a 15-bit number in an annex: its address in the lower
 half of that network. It keeps the number as long as it needs one. If two members publish the same number, the lower key
-keeps it. The upper half is for shared networks (`shares`), and for devices without a daemon.
+keeps it. The upper half is for shared networks (`shares`), and for static clients.
 
 In plans of interfaces, IPv4 prefixes are written as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
 backends of WireGuard tell them apart.
@@ -40,7 +40,7 @@ _LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
 _DEVICES = (1 << 14) - 2
-"""Addresses for devices. The first and the last one of the network are left out."""
+"""Addresses for static clients. The first and the last one of the network are left out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,9 +89,9 @@ def is_private(network: IPv4Network) -> bool:
 
 
 def devices(mesh: str) -> IPv4Network:
-    """The addresses of devices without a daemon: the last quarter of the network that follows from the id of the mesh.
-    A device keeps its address if an admin gives the mesh another network. Its peer translates it, so no other node sees
-    it."""
+    """The addresses of static clients: the last quarter of the network that follows from the id of the mesh.
+    A static client keeps its address if an admin gives the mesh another network. Its peer translates it, so no other
+    node sees it."""
     return list(_default(mesh).subnets(2))[-1]
 
 

@@ -1,17 +1,17 @@
-"""Shares traffic among equally short paths, by hash. When an exit dies, only its own share moves to others.
+"""Shares traffic among equally short routes, by hash. When an exit dies, only its own share moves to others.
 
 WireGuard accepts a packet from a peer only if it would send packets for the source address to the same peer. So both
-directions of a connection have to cross the same nodes, although its two ends choose the path without asking each
-other. This works if both ends compute the same cost for each path, and no two paths cost the same. Then both ends find
-the same cheapest path, and any part of a cheapest path is the cheapest between its own ends.
+directions of a connection have to cross the same nodes, although its two ends choose the route without asking each
+other. This works if both ends compute the same cost for each route, and no two routes cost the same. Then both ends
+find the same cheapest route, and any part of a cheapest route is the cheapest between its own ends.
 
-The cost of a path is a sum. Each link adds a hash of the mesh and of the two places that the link joins. Each bridge
-adds a number for its weight. The hash is turned into the logarithm of an exponential variate. So adding that number has
-the same effect as dividing the variate by the weight (Gumbel's trick).
+The cost of a route is a sum. Each link adds a hash of the mesh and of the two positions that the link joins. Each
+bridge adds a number for its weight. The hash is turned into the logarithm of an exponential variate. So adding that
+number has the same effect as dividing the variate by the weight (Gumbel's trick).
 
 A node cannot tell the nodes of another mesh apart. It knows only the mesh's prefix. So the prefix is cut into `PARTS`
-by the first bits of the interface id, which is itself a hash. The place of a node in a mesh is the part that contains
-its address. Nodes with the same place have the same costs.
+by the first bits of the interface id, which is itself a hash. The position of a node in a mesh is the part that
+contains its address. Nodes with the same position have the same costs.
 """
 
 from __future__ import annotations
@@ -40,9 +40,9 @@ OVERLAY_BITS = 64
 _UNIT = 2.0**32
 _ABOVE_ZERO = 46.0
 """The logarithm of a variate is never lower than minus this number."""
-_HEFT = 1.4
-"""The exponent for weights. A path crosses two links of each bridge. With this exponent, bridges with different weights
-still get their shares to within a few hundredths."""
+_WEIGHT_EXPONENT = 1.4
+"""The exponent for weights. A route crosses two links of each bridge. With this exponent, bridges with different
+weights still get their shares to within a few hundredths."""
 
 
 def part_of(address: IPv6Address) -> int:
@@ -66,7 +66,7 @@ def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
 
 
 @lru_cache(maxsize=1 << 12)
-def links(mesh: str, position: int) -> tuple[int, ...]:
+def link_costs(mesh: str, position: int) -> tuple[int, ...]:
     """The costs of the links between a position in a mesh and each part of the mesh."""
     name = mesh.encode()
     drawn = (_variate(name, bytes([min(position, part), max(position, part)])) for part in range(PARTS))
@@ -74,15 +74,16 @@ def links(mesh: str, position: int) -> tuple[int, ...]:
 
 
 @lru_cache(maxsize=MAX_WEIGHT)
-def heft(weight: int) -> int:
-    """The cost of a bridge with this weight. It is added to the costs of the links. All paths that a bridge can choose
-    include the bridge itself, so it can leave out its own cost and finds the same path."""
-    return round(_HEFT * log(MAX_WEIGHT / weight) * _UNIT)
+def bridge_cost(weight: int) -> int:
+    """The cost of a bridge with this weight. It is added to the costs of the links. All routes that a bridge can choose
+    include the bridge itself, so it can leave out its own cost and finds the same route."""
+    return round(_WEIGHT_EXPONENT * log(MAX_WEIGHT / weight) * _UNIT)
 
 
 @lru_cache(maxsize=1 << 12)
-def tie(node: NodeKey) -> int:
-    """Decides between two paths over the same places: the path whose nodes have the lower sum of these numbers wins."""
+def tie_breaker(node: NodeKey) -> int:
+    """Decides between two routes over the same positions: the route whose nodes have the lower sum of these numbers
+    wins."""
     return int.from_bytes(blake2b(node, digest_size=8, person=b"smeg-tie").digest(), "big")
 
 

@@ -1,9 +1,9 @@
-"""A path to a prefix: a list of bridges, each of which has signed its own hop.
+"""An advertised route to a prefix: a list of bridges, each of which has signed its own hop.
 
 A hop names the mesh that its bridge crosses, and its signature covers that, the mesh into which the bridge advertises,
-and all hops before it. So a node that passes a path on can neither leave a bridge out nor advertise the path in another
-mesh. A bridge has to be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members` proves to
-nodes outside that mesh. So a false path could be shorter only if its bridges lied about themselves.
+and all hops before it. So a node that passes a route on can neither leave a bridge out nor advertise the route in
+another mesh. A bridge has to be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members`
+proves to nodes outside that mesh. So a false route could be shorter only if its bridges lied about themselves.
 """
 
 from __future__ import annotations
@@ -22,32 +22,32 @@ from smeg.errors import RemoteError
 from smeg.model.load_sharing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
 
 MAX_HOPS = 16
-"""hops of a path."""
+"""hops of a route."""
 _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")
 HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
 """bytes of a hop without names."""
 MAX_NAME = 63
 MAX_PATHS = 5600
-"""bytes of all paths of one advertisement, which has to fit into a document. With short names this is enough for about
-forty hops. Hops that several paths share count once."""
+"""bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
+forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
 _DOMAIN = b"smegmesh/1/hop\0"
 
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """A bridge on a path."""
+    """A bridge on a route."""
 
     mesh: str
     """The mesh that the bridge crosses towards the prefix. Empty if the prefix is behind the node itself."""
     node: NodeKey
     near: int
-    """Its place in that mesh. Places are explained in `load_sharing`."""
+    """Its position in that mesh. Positions are explained in `load_sharing`."""
     far: int
-    """Its place in the mesh into which it advertises."""
+    """Its position in the mesh into which it advertises."""
     weight: int = 1
     mask: int = WHOLE
-    """A mask of the parts of the prefix for which it uses this path."""
+    """A mask of the parts of the prefix for which it uses this route."""
     name: str = ""
     """The name of the bridge. This name and the next one are only shown to people."""
     mesh_name: str = ""
@@ -70,10 +70,10 @@ class Hop:
 
 @dataclass(frozen=True, slots=True)
 class MeshPath:
-    """A path to some parts of a prefix."""
+    """A route to some parts of a prefix."""
 
     hops: tuple[Hop, ...]
-    """The first hop is the nearest to the prefix. The last one is the node that advertises the path."""
+    """The first hop is the nearest to the prefix. The last one is the node that advertises the route."""
 
     @property
     def mask(self) -> int:
@@ -82,7 +82,7 @@ class MeshPath:
 
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class Advertisement:
-    """The paths that one bridge advertises into one mesh for one prefix. All of them are equally long, and no two are
+    """The routes that one bridge advertises into one mesh for one prefix. All of them are equally long, and no two are
     for the same part of the prefix."""
 
     prefix: IPv6Network
@@ -103,20 +103,20 @@ Allowed = Callable[[str, NodeKey], Grant | None]
 """Maps a mesh id and a node to what the node's certificate in that mesh allows; None if it is not a proven member."""
 
 
-def seal_path(path: MeshPath, prefix: IPv6Network, into: str, seed: Secret) -> MeshPath:
+def seal_path(route: MeshPath, prefix: IPv6Network, into: str, seed: Secret) -> MeshPath:
     """Sign the last hop, which is this node's own."""
-    *before, own = path.hops
+    *before, own = route.hops
     signature = sign(seed, own.covered(prefix, into, before[-1].signature if before else b""))
     return MeshPath((*before, replace(own, signature=signature)))
 
 
-def pack_paths(paths: Iterable[MeshPath]) -> bytes:
-    """Pack several paths to one prefix as a tree: each hop once, after the number of the hop before it."""
+def pack_paths(routes: Iterable[MeshPath]) -> bytes:
+    """Pack several routes to one prefix as a tree: each hop once, after the number of the hop before it."""
     numbers: dict[tuple[Hop, ...], int] = {(): 0}
     entries: list[bytes] = []
-    for path in paths:
-        for length in range(1, len(path.hops) + 1):
-            hops = path.hops[:length]
+    for route in routes:
+        for length in range(1, len(route.hops) + 1):
+            hops = route.hops[:length]
             if hops not in numbers:
                 numbers[hops] = len(numbers)
                 entries.append(bytes([numbers[hops[:-1]]]) + hops[-1].pack())
@@ -127,17 +127,17 @@ def unpack_paths(raw: bytes) -> tuple[MeshPath, ...]:
     """Inverse of `pack_paths`. Checks only the form and the limits. Raises `RemoteError`."""
     if not 0 < len(raw) <= MAX_PATHS:
         raise RemoteError("malformed", f"the paths have {len(raw)} bytes, and the limit is {MAX_PATHS}")
-    known: list[tuple[Hop, ...]] = [()]
+    chains: list[tuple[Hop, ...]] = [()]
     before: set[int] = set()
     at = 0
     while at < len(raw):
         number = raw[at]
-        if number >= len(known) or len(known[number]) == MAX_HOPS:
+        if number >= len(chains) or len(chains[number]) == MAX_HOPS:
             raise RemoteError("malformed", f"the path has a gap, or more than {MAX_HOPS} hops")
         before.add(number)
         hop, at = _unpack_hop(raw, at + 1)
-        known.append((*known[number], hop))
-    return tuple(MeshPath(hops) for number, hops in enumerate(known) if number not in before)
+        chains.append((*chains[number], hop))
+    return tuple(MeshPath(hops) for number, hops in enumerate(chains) if number not in before)
 
 
 def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
@@ -169,34 +169,28 @@ def _read_text(raw: bytes, at: int) -> tuple[str, int]:
     return text.decode("ascii"), end
 
 
-def check_advertisement(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
-    """Raise `RemoteError` unless everything that `by` advertises into a mesh is true and allowed by its certificate. A
-    path into another mesh needs no permission, because its hops prove that it leads there."""
-    check_signed(advertisement, into, by)
-    check_allowed(advertisement, into, by, allowed)
-
-
 def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     """Raise `RemoteError` unless the advertisement is consistent and every hop is signed. This is the expensive part of
     the check, and its result never changes."""
-    taken = 0
-    for path in advertisement.paths:
-        if path.hops[-1].node != by:
+    covered = 0
+    for route in advertisement.paths:
+        if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the path is offered by another node")
         if (
-            len(path.hops) != advertisement.length
-            or path.mask & taken
-            or bool(path.hops[0].mesh) != advertisement.overlay
+            len(route.hops) != advertisement.length
+            or route.mask & covered
+            or bool(route.hops[0].mesh) != advertisement.overlay
         ):
             raise RemoteError("forged-way", "the paths of the offer differ in length or kind, or share a part")
-        taken |= path.mask
-        _check_hops(path, advertisement.prefix, into)
+        covered |= route.mask
+        _check_hops(route, advertisement.prefix, into)
 
 
 def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
-    """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix."""
-    for path in advertisement.paths:
-        where = memberships(path, into)
+    """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix. A route into
+    another mesh needs no permission, because its hops prove that it leads there."""
+    for route in advertisement.paths:
+        where = memberships(route, into)
         if any(allowed(*membership) is None for membership in where):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
         granted = allowed(*where[0]) if not advertisement.overlay else None
@@ -216,25 +210,25 @@ def may_advertise(granted: Grant, prefix: IPv6Network) -> bool:
     return any(prefix.subnet_of(wider) for wider in granted.prefixes)
 
 
-def memberships(path: MeshPath, into: str) -> list[tuple[str, NodeKey]]:
+def memberships(route: MeshPath, into: str) -> list[tuple[str, NodeKey]]:
     """For each hop, the mesh of which its bridge has to be a member, and the bridge."""
-    return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(path.hops, _entered(path, into), strict=True)]
+    return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(route.hops, _entered(route, into), strict=True)]
 
 
-def _entered(path: MeshPath, into: str) -> list[str]:
+def _entered(route: MeshPath, into: str) -> list[str]:
     """For each hop, the mesh into which it advertises."""
-    return [*(hop.mesh for hop in path.hops[1:]), into]
+    return [*(hop.mesh for hop in route.hops[1:]), into]
 
 
-def _check_hops(path: MeshPath, prefix: IPv6Network, into: str) -> None:
-    first, entered = path.hops[0], _entered(path, into)
-    crossed = [hop.mesh for hop in path.hops if hop.mesh] + [into]
+def _check_hops(route: MeshPath, prefix: IPv6Network, into: str) -> None:
+    first, entered = route.hops[0], _entered(route, into)
+    crossed = [hop.mesh for hop in route.hops if hop.mesh] + [into]
     if len(set(crossed)) < len(crossed) or "" in entered:
         raise RemoteError("looping-way", "the path crosses a mesh twice")
     if first.mesh and prefix != overlay_prefix(first.mesh):
         raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its path ends")
     before, mask = b"", WHOLE
-    for hop, mesh in zip(path.hops, entered, strict=True):
+    for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:
             raise RemoteError("forged-way", "the hop takes parts that the one before it does not")
         if not _signed(hop.node, hop.signature, hop.covered(prefix, mesh, before)):

@@ -38,7 +38,7 @@ RANGED = 24
 FIRST_RANGE = 128
 """The third octet of the first range. The addresses below are those of members."""
 LAST_RANGE = 191
-"""The addresses above are those of devices without a daemon."""
+"""The addresses above are those of static clients."""
 _RANGES = LAST_RANGE - FIRST_RANGE + 1
 
 
@@ -206,6 +206,11 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
     return IPv4Network((start + (int(share.network.network_address) & 0xFF), share.network.prefixlen))
 
 
+def held_range(mesh: IPv4Network, share: Share, holders: Mapping[Range, Location]) -> IPv4Network | None:
+    """The same as `range_of`, but None if another site keeps the range."""
+    return range_of(mesh, share) if holders.get(share.range) == share.location else None
+
+
 def routes(
     mesh: IPv4Network,
     own: NodeKey,
@@ -228,8 +233,7 @@ def routes(
         first[each.network] = min(each.site, first.get(each.network, each.site))
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
-            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
-            if part is not None:
+            if part := held_range(mesh, share, ranges):
                 leading.setdefault(part, []).append(node)
             if first[share.network] == share.site and share.network not in ranges:
                 leading.setdefault(share.network, []).append(node)

@@ -1,8 +1,9 @@
-"""Devices without a daemon, each connected to one peer: how the peer publishes them, and which ones count.
+"""Static clients: devices without a daemon, such as phones, each connected to one peer. This file has how the peer
+publishes them, and which ones count.
 
-A peer vouches for its devices: it lists their WireGuard keys in an annex. The devices are not members and take no part
-in gossip. The address of a device follows from its key, as for every member, so a peer cannot claim the address of a
-member. A device stops counting when
+A peer vouches for its static clients: it lists their WireGuard keys in an annex. The static clients are not members and
+take no part in gossip. The address of a static client follows from its key, as for every member, so a peer cannot claim
+the address of a member. A static client stops counting when
 
 - the peer is no longer a member,
 - the peer removes it from the annex,
@@ -34,11 +35,11 @@ from smeg.model.members import Members
 LABEL = "static"
 """The label of the annex."""
 MAX_STATIC = 64
-"""devices of one peer."""
+"""static clients of one peer."""
 LIFETIME = 365 * 24 * 3600
-"""seconds for which a device is valid by default."""
+"""seconds for which a static client is valid by default."""
 MOST = 10 * 365 * 24 * 3600
-"""seconds for which a device can be valid."""
+"""seconds for which a static client can be valid."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 COMMANDS = ("add-static", "delete-static")
 
@@ -74,7 +75,7 @@ def read_client(value: object) -> StaticClient:
 
 
 def read_clients(value: object) -> tuple[StaticClient, ...]:
-    """Read a list of devices. No two may have the same name or key. Raises `ValueError`."""
+    """Read a list of static clients. No two may have the same name or key. Raises `ValueError`."""
     if not isinstance(value, list) or len(value) > MAX_STATIC:
         raise ValueError(f"static clients are a list of at most {MAX_STATIC}")
     clients = tuple(map(read_client, value))
@@ -90,7 +91,7 @@ def body(clients: Iterable[StaticClient]) -> bytes:
 
 @lru_cache(maxsize=1024)
 def read_body(text: bytes) -> tuple[StaticClient, ...]:
-    """The inverse of `body`. No devices if it cannot be read."""
+    """The inverse of `body`. No static clients if it cannot be read."""
     try:
         return read_clients(orjson.loads(text))
     except ValueError:
@@ -100,10 +101,10 @@ def read_body(text: bytes) -> tuple[StaticClient, ...]:
 def static_clients(
     mesh: str, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> dict[IPv6Address, tuple[NodeKey, StaticClient]]:
-    """All valid devices of a mesh, by address, each with its peer. `wall` is in seconds since 1970.
+    """All valid static clients of a mesh, by address, each with its peer. `wall` is in seconds since 1970.
 
-    If a member has the address of a device, the device does not count. If two peers list the same key, the peer with
-    the lower key gets the device.
+    If a member has the address of a static client, the static client does not count. If two peers list the same key,
+    the peer with the lower key gets the static client.
     """
     found: dict[IPv6Address, tuple[NodeKey, StaticClient]] = {}
     vouching = sorted(key for key, by_label in annexes.items() if LABEL in by_label)
@@ -123,7 +124,7 @@ def static_clients(
 def revised(
     clients: tuple[StaticClient, ...], command: str, arguments: Mapping[str, Any], wall: int, until: int
 ) -> tuple[StaticClient, ...]:
-    """The devices of this node after one of `COMMANDS`. `until` is when the node's own membership ends. Raises
+    """The static clients of this node after one of `COMMANDS`. `until` is when the node's own membership ends. Raises
     `LocalError`."""
     name = str(arguments.get("name", ""))
     if command == "delete-static":

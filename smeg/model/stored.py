@@ -37,7 +37,7 @@ class StoredMesh:
     documents: tuple[bytes, ...] = field(default=(), repr=False)
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[StaticClient, ...] = ()
-    """Devices without a daemon that this node vouches for."""
+    """Static clients that this node vouches for."""
     card: NodeProfile = BLANK
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None

@@ -44,11 +44,11 @@ SMALLEST = 512
 LARGEST_TCP = 65535
 RATE, BURST = 40_000.0, 40_000.0
 """Queries per second that are answered, and queries at once, if all answers are cached."""
-MADE = 20.0
+UNCACHED_COST = 20.0
 """The number of cached answers that cost as much as making a new one."""
-KEPT = 8192
-"""cached answers, to queries of at most `KEPT_BYTES`."""
-KEPT_BYTES = 300
+MAX_CACHED = 8192
+"""cached answers, to queries of at most `MAX_CACHED_QUERY`."""
+MAX_CACHED_QUERY = 300
 
 _HEADER = 12
 _RESPONSE, _OPCODE, _RECURSION_DESIRED = 0x8000, 0x7800, 0x0100
@@ -61,7 +61,7 @@ class Responder:
     def __init__(self, zone: Zone) -> None:
         self._zone = zone
         self._version = zone.version
-        self._kept: dict[tuple[bool, bytes], bytes] = {}
+        self._cache: dict[tuple[bool, bytes], bytes] = {}
 
         self._allowance = Allowance(RATE, BURST)
         self.asked = 0
@@ -74,19 +74,19 @@ class Responder:
         if not self._allowance.take(now):
             self.dropped += 1
             return None
-        if self._version != self._zone.version or len(self._kept) >= KEPT:
-            self._kept.clear()
+        if self._version != self._zone.version or len(self._cache) >= MAX_CACHED:
+            self._cache.clear()
             self._version = self._zone.version
         key = (tcp, query[2:])
-        answer = self._kept.get(key)
+        answer = self._cache.get(key)
         if answer is None:
-            self._allowance.spend(now, MADE - 1)
+            self._allowance.spend(now, UNCACHED_COST - 1)
             made = self._make(query, tcp)
             if made is None:
                 return None
             answer = made[2:]
-            if len(query) <= KEPT_BYTES:
-                self._kept[key] = answer
+            if len(query) <= MAX_CACHED_QUERY:
+                self._cache[key] = answer
         return query[:2] + answer
 
     def _make(self, raw: bytes, tcp: bool) -> bytes | None:
@@ -139,7 +139,7 @@ class Responder:
         if not answers:
             response.authority = [self._soa(found.apex)]
         elif any(rrset.rdtype == RdataType.SRV for rrset in answers):
-            response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in found.besides.items()]
+            response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in found.additional.items()]
 
     def _answers(self, owner: dns.name.Name, found: Found, kind: RdataType, name: Name) -> list[dns.rrset.RRset]:
         """The owner name is spelled as in the question, because some resolvers check that."""

@@ -1,13 +1,13 @@
-"""Finds the members of one mesh to which a label leads, and those that offer a service.
+"""Finds the members of one mesh to which a label has_label, and those that offer a service.
 
 Three kinds of labels lead to a member:
 
 - Its id. It follows from the node's key, so no other node can have it.
 - Its alias. If several members claim an alias, it belongs to the one with the lowest key, dead or alive. So the death
   of a member does not free its alias.
-- Its name, which can be chosen freely. It leads to the live member that had it first, unless it is also an alias.
+- Its name, which can be chosen freely. It has_label to the live member that had it first, unless it is also an alias.
 
-Only members that have changed are indexed again. A label leads to a device without a daemon only if it leads to no
+Only members that have changed are indexed again. A label has_label to a static client only if it has_label to no
 member (`device_names`). DNS messages are handled elsewhere.
 """
 
@@ -27,7 +27,7 @@ from smeg.model.members import Members
 
 MOST = 16
 """members at most in an answer, if several share a name or offer a service. Those with the lowest keys are taken."""
-Place = tuple[str, str]
+ServiceKey = tuple[str, str]
 """The name and the protocol of a service."""
 
 
@@ -36,25 +36,25 @@ class MeshNames:
 
     def __init__(self) -> None:
         self.members = Members()
-        self.devices = DeviceNames()
-        """The devices for which these members vouch."""
+        self.static_clients = DeviceNames()
+        """The static clients for which these members vouch."""
         self._pruned: frozenset[NodeKey] = frozenset()
         self._ids: dict[str, NodeKey] = {}
         self._aliases: dict[str, set[NodeKey]] = {}
         self._names: dict[str, set[NodeKey]] = {}
-        self._advertising: dict[Place, set[NodeKey]] = {}
+        self._services: dict[ServiceKey, set[NodeKey]] = {}
 
     def take(self, members: Members) -> bool:
         """Set the members. Returns whether anything has changed."""
         old, new = self.members.table, members.table
-        gone = [member for key, member in old.items() if new.get(key) is not member]
-        come = [member for key, member in new.items() if old.get(key) is not member]
-        for member in gone:
+        removed = [member for key, member in old.items() if new.get(key) is not member]
+        added = [member for key, member in new.items() if old.get(key) is not member]
+        for member in removed:
             self._forget(member)
-        for member in come:
+        for member in added:
             self._index(member)
         self.members = members
-        return bool(gone or come)
+        return bool(removed or added)
 
     def prune(self, pruned: frozenset[NodeKey]) -> bool:
         """Set the members that count as dead. Returns whether anything has changed."""
@@ -62,7 +62,7 @@ class MeshNames:
         return pruned != before
 
     def called(self, label: str) -> tuple[NodeKey, ...]:
-        """The members to which a label leads, lowest key first."""
+        """The members to which a label has_label, lowest key first."""
         key = self._ids.get(label)
         if key is not None:
             return (key,)
@@ -73,45 +73,45 @@ class MeshNames:
         living = [key for key in named if key not in self._pruned]
         return tuple(sorted(name_keepers(self.members, living or named))[:MOST])
 
-    def leads(self, label: str) -> bool:
-        """Whether a label leads to any member or device."""
-        return bool(self.called(label) or self.devices_called(label))
+    def has_label(self, label: str) -> bool:
+        """Whether a label has_label to any member or static client."""
+        return bool(self.called(label) or self.static_clients_called(label))
 
-    def advertising(self, service: Place) -> tuple[NodeKey, ...]:
-        return self._living(self._advertising.get(service, frozenset()))
+    def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
+        return self._living(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
         """The protocols of all services that members offer."""
-        return {protocol for _, protocol in self._advertising}
+        return {protocol for _, protocol in self._services}
 
     def canonical(self, key: NodeKey) -> str:
-        """The best label that leads only to this member."""
+        """The best label that has_label only to this member."""
         record = self.members[key].record
         if record.card.alias and self.called(record.card.alias) == (key,):
             return record.card.alias
         first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
         return record.name if first and self.called(record.name) == (key,) else node_id(key)
 
-    def devices_called(self, label: str) -> tuple[IPv6Address, ...]:
-        """The devices to which a label leads, if it leads to no member."""
+    def static_clients_called(self, label: str) -> tuple[IPv6Address, ...]:
+        """The static clients to which a label has_label, if it has_label to no member."""
         if self.called(label):
             return ()
-        found = self.devices.called(label)
+        found = self.static_clients.called(label)
         return tuple(found[peer] for peer in self._living(found))
 
-    def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
-        """The devices with this name that belong to these peers."""
-        found = self.devices.called(label)
+    def static_clients_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
+        """The static clients with this name that belong to these peers."""
+        found = self.static_clients.called(label)
         return tuple(found[peer] for peer in peers if peer in found)
 
-    def device_labels(self, address: IPv6Address) -> tuple[str, ...]:
-        """The labels that lead only to this device: its name and, if that is not enough, a label of its peer. Empty if
-        there is no device at this address."""
-        found = self.devices.at(address)
+    def static_client_labels(self, address: IPv6Address) -> tuple[str, ...]:
+        """The labels that lead only to this static client: its name and, if that is not enough, a label of its peer.
+        Empty if there is no static client at this address."""
+        found = self.static_clients.at(address)
         if found is None:
             return ()
         peer, name = found
-        alone = len(self.devices.called(name)) == 1 and not self.called(name)
+        alone = len(self.static_clients.called(name)) == 1 and not self.called(name)
         return (name,) if alone else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:
@@ -123,7 +123,7 @@ class MeshNames:
         yield from self._aliases
         yield from (name for name in self._names if name not in self._aliases)
 
-    def given(self) -> list[str]:
+    def chosen_labels(self) -> list[str]:
         """The labels that people have chosen: aliases and names."""
         return sorted({*self._aliases, *self._names})
 
@@ -152,4 +152,4 @@ class MeshNames:
         if LABEL.fullmatch(record.name):
             yield self._names, record.name
         for service in record.card.services:
-            yield self._advertising, service.name_and_protocol
+            yield self._services, service.name_and_protocol

@@ -13,7 +13,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.model.ipv4 import network_of
 from smeg.model.members import Members
-from smeg.model.shares import holders, member_addresses, range_of, shares
+from smeg.model.shares import held_range, holders, member_addresses, shares
 
 Machines = tuple[str, IPv4Network, IPv4Network]
 """A site, a network there, and its range in the mesh."""
@@ -22,18 +22,20 @@ Machines = tuple[str, IPv4Network, IPv4Network]
 class Ipv4Names:
     def __init__(self, mesh: str) -> None:
         self.mesh = network_of(mesh)
-        """The one that admins have chosen, if any."""
+        """The IPv4 network of the mesh. Admins can choose another one."""
         self._addresses: Mapping[NodeKey, IPv4Address] = {}
         self._machines: frozenset[Machines] = frozenset()
 
-    def take(self, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
+    def update(self, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
         """Set the members and their annexes. Returns whether anything has changed."""
         before = self._addresses, self._machines
         self._addresses, shared = member_addresses(self.mesh, members, annexes), shares(members, annexes)
         ranges = holders(shared)
-        found = (share for each in shared.values() for share in each if ranges.get(share.range) == share.location)
+        found = (share for each in shared.values() for share in each)
         self._machines = frozenset(
-            (share.site, share.network, part) for share in found if (part := range_of(self.mesh.network, share))
+            (share.site, share.network, part)
+            for share in found
+            if (part := held_range(self.mesh.network, share, ranges))
         )
         return before != (self._addresses, self._machines)
 

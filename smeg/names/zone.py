@@ -7,7 +7,7 @@ The configuration may name another zone instead of `smeg`.
 | `LABEL.MESH.smeg` | AAAA; TXT with the description |
 | `LABEL.MESH.smeg`, while the mesh has IPv4 | A |
 | `192-168-1-20.SITE.MESH.smeg` | A of a machine in a shared network |
-| `DEVICE.MESH.smeg`, `DEVICE.LABEL.MESH.smeg` | AAAA of a device without a daemon; LABEL is its peer |
+| `CLIENT.MESH.smeg`, `CLIENT.LABEL.MESH.smeg` | AAAA of a static client; LABEL is its peer |
 | `_SERVICE._PROTOCOL.LABEL.MESH.smeg` | SRV; TXT with the texts of the service |
 | `_SERVICE._PROTOCOL.MESH.smeg` | SRV of all members that offer the service |
 | an address of the overlay in `ip6.arpa` | PTR |
@@ -16,7 +16,7 @@ The configuration may name another zone instead of `smeg`.
 
 Each `MESH.smeg` is a zone of its own, because other names that end in `smeg` or `internal` may belong to somebody else.
 MESH is the id of a mesh, or its name if only one mesh of this node has that name. LABEL is explained in `index`, and
-DEVICE in `device_names`. This file only works with values: it neither reads nor writes DNS messages, and asks no other
+CLIENT in `device_names`. This file only works with values: it neither reads nor writes DNS messages, and asks no other
 server.
 """
 
@@ -42,7 +42,6 @@ Name = tuple[str, ...]
 """Labels in lower case, without the root."""
 APEX: Name = ("smeg",)
 """The default. The configuration may name another zone."""
-SERVER: Name = ("ns", "smeg")
 SHORT = "_short"
 """The search domain that completes short names is `_short.smeg`."""
 _REVERSE: Name = ("ip6", "arpa")
@@ -84,15 +83,39 @@ class Found:
     """True also for a name without records, if there are names below it."""
     records: Mapping[str, tuple[Data, ...]] = field(default_factory=dict)
     """By type, such as `AAAA`."""
-    besides: Mapping[Name, IPv6Address] = field(default_factory=dict)
+    additional: Mapping[Name, IPv6Address] = field(default_factory=dict)
     """The addresses of the names to which these records point."""
     alias_of: Name | None = None
     """The name whose records to use instead."""
 
 
+class _Mesh:
+    """The names of one mesh, and what they are made from."""
+
+    def __init__(self, mesh_id: str) -> None:
+        self.id = mesh_id
+        self.name = ""
+        self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self.index = MeshNames()
+        self.ipv4 = Ipv4Names(mesh_id)
+
+    @property
+    def networks(self) -> tuple[IPv6Network, IPv4Network]:
+        return overlay_prefix(self.id), self.ipv4.mesh.network
+
+    def read_annexes(self, wall: int) -> bool:
+        """Update the static clients and the IPv4 addresses. Returns whether they have changed."""
+        changed = self.ipv4.update(self.index.members, self.annexes)
+        return self.read_static_clients(wall) or changed
+
+    def read_static_clients(self, wall: int) -> bool:
+        """Update the static clients. Returns whether they have changed."""
+        return self.index.static_clients.take(static_clients(self.id, self.index.members, self.annexes, wall))
+
+
 class Zone:
-    """`addresses` are those of the server itself. `wall` returns seconds since 1970. A mesh is left out until it has
-    started."""
+    """`addresses` are addresses_of_kind of the server itself. `wall` returns seconds since 1970. A mesh is left out
+    until it has started."""
 
     def __init__(
         self, addresses: Iterable[IPv4Address | IPv6Address], wall: Callable[[], int], apex: Name = APEX
@@ -100,16 +123,14 @@ class Zone:
         self.apex = apex
         found = tuple(addresses)
         self._server: dict[str, tuple[Data, ...]] = {
-            kind: those
+            kind: addresses_of_kind
             for kind, family in (("A", IPv4Address), ("AAAA", IPv6Address))
-            if (those := tuple(each for each in found if isinstance(each, family)))
+            if (addresses_of_kind := tuple(each for each in found if isinstance(each, family)))
         }
         self._wall = wall
-        self._names: dict[str, MeshNames] = {}
-        self._annexes: dict[str, Mapping[NodeKey, Mapping[str, Annex]]] = {}
-        self._ipv4: dict[str, Ipv4Names] = {}
-        self._started: dict[str, str] = {}
-        """Mesh id → name."""
+        self._meshes: dict[str, _Mesh] = {}
+        self._started: dict[str, _Mesh] = {}
+        """The meshes that have started, by id, in that order."""
         self._short: frozenset[str] = frozenset()
         """Labels that can be used alone as short names, because they mean nothing else on this host."""
         self.version = 0
@@ -123,58 +144,47 @@ class Zone:
     def update(self, message: Message) -> None:
         """Update the zone from a snapshot."""
         match message:
-            case m.MembersChanged(mesh, members=members):
-                changed = self._names.setdefault(mesh, MeshNames()).take(members)
-                changed |= self._update_annexes(mesh)
-            case m.AnnexesChanged(mesh, annexes=annexes):
-                self._annexes[mesh] = annexes
-                changed = self._update_annexes(mesh)
-            case m.AuthorityChanged(mesh, evicts=evicts):
-                self._ipv4_names(mesh).mesh = network_of(mesh, evicts.values())
-                changed = self._update_annexes(mesh)
-            case m.LivenessChanged(mesh, pruned=pruned):
-                changed = self._names.setdefault(mesh, MeshNames()).prune(pruned)
-            case m.MeshStarted(mesh, name):
-                changed = self._started.get(mesh) != name
-                self._names.setdefault(mesh, MeshNames())
-                self._started[mesh] = name
-            case m.MeshStopped(mesh):
-                changed = self._names.pop(mesh, None) is not None
-                self._started.pop(mesh, None)
-                self._annexes.pop(mesh, None)
-                self._ipv4.pop(mesh, None)
+            case m.MembersChanged(mesh_id, members=members):
+                mesh = self._mesh(mesh_id)
+                changed = mesh.index.take(members)
+                changed |= mesh.read_annexes(self._wall())
+            case m.AnnexesChanged(mesh_id, annexes=annexes):
+                mesh = self._mesh(mesh_id)
+                mesh.annexes = annexes
+                changed = mesh.read_annexes(self._wall())
+            case m.AuthorityChanged(mesh_id, evicts=evicts):
+                mesh = self._mesh(mesh_id)
+                mesh.ipv4.mesh = network_of(mesh_id, evicts.values())
+                changed = mesh.read_annexes(self._wall())
+            case m.LivenessChanged(mesh_id, pruned=pruned):
+                changed = self._mesh(mesh_id).index.prune(pruned)
+            case m.MeshStarted(mesh_id, name):
+                mesh = self._mesh(mesh_id)
+                changed = mesh_id not in self._started or mesh.name != name
+                mesh.name, self._started[mesh_id] = name, mesh
+            case m.MeshStopped(mesh_id):
+                changed = self._meshes.pop(mesh_id, None) is not None
+                self._started.pop(mesh_id, None)
             case _:
                 changed = False
         self.version += changed
 
+    def _mesh(self, mesh_id: str) -> _Mesh:
+        if mesh_id not in self._meshes:
+            self._meshes[mesh_id] = _Mesh(mesh_id)
+        return self._meshes[mesh_id]
+
     def remove_expired(self) -> None:
-        """Remove devices that have expired."""
-        for mesh in self._annexes:
-            self.version += self._update_devices(mesh)
+        """Remove static clients that have expired."""
+        for mesh in self._meshes.values():
+            self.version += mesh.read_static_clients(self._wall())
 
     def has_devices(self) -> bool:
-        return any(index.devices.labels() for index in self._names.values())
-
-    def _ipv4_names(self, mesh: str) -> Ipv4Names:
-        return self._ipv4.setdefault(mesh, Ipv4Names(mesh))
-
-    def _update_annexes(self, mesh: str) -> bool:
-        """Update the devices and the IPv4 addresses of a mesh. Returns whether they have changed."""
-        members = self._names.setdefault(mesh, MeshNames()).members
-        changed = self._ipv4_names(mesh).take(members, self._annexes.get(mesh, {}))
-        return self._update_devices(mesh) or changed
-
-    def _update_devices(self, mesh: str) -> bool:
-        """Update the devices of a mesh. Returns whether they have changed."""
-        index = self._names.setdefault(mesh, MeshNames())
-        found = static_clients(mesh, index.members, self._annexes.get(mesh, {}), self._wall())
-        return index.devices.take(found)
+        return any(mesh.index.static_clients.labels() for mesh in self._meshes.values())
 
     def serves(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether a client with this address may ask. This host itself and members may."""
-        if address.version == 6:
-            return address.is_loopback or any(address in overlay_prefix(mesh) for mesh in self._started)
-        found = (names.mesh.network for mesh, names in self._ipv4.items() if mesh in self._started)
+        found = (network for mesh in self._started.values() for network in mesh.networks)
         return address.is_loopback or any(address in network for network in found)
 
     def find(self, name: Name) -> Found | None:
@@ -186,16 +196,16 @@ class Zone:
         return None
 
     def names(self) -> list[Name]:
-        """All names with records, except those of the server itself."""
+        """All names with records, except addresses_of_kind of the server itself."""
         found: list[Name] = []
-        for mesh in self._started:
-            index, mesh_label = self._names[mesh], self._label(mesh)
+        for mesh in self._started.values():
+            index, mesh_label = mesh.index, self._label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
                 services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
                 found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
-            for address in index.devices:
-                found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]
+            for address in index.static_clients:
+                found += [(*index.static_client_labels(address), mesh_label, *self.apex), reverse_name(address)]
             found += [reverse_name(member.address) for member in index.members.values()]
         return found
 
@@ -203,7 +213,7 @@ class Zone:
         """The ids of the meshes that have started."""
         return tuple(self._started)
 
-    def shorten(self, labels: frozenset[str]) -> None:
+    def set_short_names(self, labels: frozenset[str]) -> None:
         """Set the labels that can be used alone as short names."""
         self.version += labels != self._short
         self._short = labels
@@ -211,26 +221,26 @@ class Zone:
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh: one with the name of the mesh, such as `home.smeg`, and one with its
         id."""
-        return tuple(".".join((label, *self.apex)) for label in (self._started[mesh], mesh))
+        return tuple(".".join((label, *self.apex)) for label in (self._started[mesh].name, mesh))
 
     def meshes(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
         """The networks of the meshes, and the zones of the names there. Two meshes may have the same IPv4 network."""
         found: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
-        for mesh in self._started:
-            for network in (overlay_prefix(mesh), self._ipv4_names(mesh).mesh.network):
-                found[network] = (*found.get(network, ()), *self.mesh_zones(mesh))
+        for mesh in self._started.values():
+            for network in mesh.networks:
+                found[network] = (*found.get(network, ()), *self.mesh_zones(mesh.id))
         return found
 
-    def given(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
+    def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
         """The names that people have chosen, without ids: the label, the label of the mesh, and the addresses."""
-        for mesh in self._started:
-            index, mesh_label, ipv4 = self._names[mesh], self._label(mesh), self._ipv4_names(mesh)
-            for label in index.given():
+        for mesh in self._started.values():
+            index, mesh_label = mesh.index, self._label(mesh)
+            for label in index.chosen_labels():
                 keys = index.called(label)
-                four = (address for key in keys for address in ipv4.of(key))
+                four = (address for key in keys for address in mesh.ipv4.of(key))
                 yield label, mesh_label, (*(index.members[key].address for key in keys), *four)
-            for label in sorted(index.devices.labels()):
-                if found := index.devices_called(label):
+            for label in sorted(index.static_clients.labels()):
+                if found := index.static_clients_called(label):
                     yield label, mesh_label, found
 
     # Forward look-ups.
@@ -244,22 +254,22 @@ class Zone:
             case (last,) if last == SHORT:
                 return Found(self.apex)
             case (label, last) if last == SHORT:
-                return self._alone(label)
-        mesh = self._mesh(name[-1])
+                return self._short_name(label)
+        mesh = self._mesh_called(name[-1])
         if mesh is None:
             return Found(self.apex, exists=False)
         return replace(self._in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
 
-    def _alone(self, label: str) -> Found:
+    def _short_name(self, label: str) -> Found:
         """The answer for a short name. If several meshes have the name, the first one counts."""
         if label in self._short:
-            for mesh in self._started:
-                if self._names[mesh].leads(label):
+            for mesh in self._started.values():
+                if mesh.index.has_label(label):
                     return Found(self.apex, alias_of=(label, self._label(mesh), *self.apex))
         return Found(self.apex, exists=False)
 
-    def _in_mesh(self, mesh: str, name: Name) -> Found:
-        index = self._names[mesh]
+    def _in_mesh(self, mesh: _Mesh, name: Name) -> Found:
+        index = mesh.index
         match name:
             case ():
                 return Found(self.apex, records={"NS": (Target(("_ns", self._label(mesh), *self.apex)),)})
@@ -268,96 +278,92 @@ class Zone:
             case (label,) if label in ("_tcp", "_udp"):
                 return Found(self.apex, exists=label[1:] in index.protocols())
             case (label,):
-                return self._node(mesh, index.called(label)) or self._devices(index.devices_called(label))
+                return self._node(mesh, index.called(label)) or self._static_clients(index.static_clients_called(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
-                return self._service(mesh, index.advertising((service[1:], protocol[1:])), service, protocol, ("SRV",))
+                return self._service(mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",))
             case (protocol, label) if protocol in ("_tcp", "_udp"):
                 keys = index.called(label)
                 return Found(
                     self.apex, any(each.protocol == protocol[1:] for key in keys for each in index.services(key))
                 )
-            case (device, label):
-                if (names := self._ipv4.get(mesh)) and (found := names.at_site(device, label)):
+            case (machine, label):
+                if found := mesh.ipv4.at_site(machine, label):
                     return Found(self.apex, records={"A": found})
-                return self._devices(index.devices_of(device, index.called(label)))
+                return self._static_clients(index.static_clients_of(machine, index.called(label)))
             case (service, protocol, label):
                 return self._service(mesh, index.called(label), service, protocol, ("SRV", "TXT"))
         return Found(self.apex, exists=False)
 
-    def _devices(self, addresses: tuple[IPv6Address, ...]) -> Found:
+    def _static_clients(self, addresses: tuple[IPv6Address, ...]) -> Found:
         return Found(self.apex, records={"AAAA": addresses}) if addresses else Found(self.apex, exists=False)
 
-    def _node(self, mesh: str, keys: tuple[NodeKey, ...]) -> Found | None:
+    def _node(self, mesh: _Mesh, keys: tuple[NodeKey, ...]) -> Found | None:
         """None if there are no members."""
         if not keys:
             return None
-        index, names = self._names[mesh], self._ipv4.get(mesh)
-        members = [index.members[key] for key in keys]
+        members = [mesh.index.members[key] for key in keys]
         descriptions = [text.encode() for member in members if (text := member.record.card.description)]
         records: dict[str, tuple[Data, ...]] = {"AAAA": tuple(member.address for member in members)}
-        if names is not None and (found := tuple(address for key in keys for address in names.of(key))):
+        if found := tuple(address for key in keys for address in mesh.ipv4.of(key)):
             records["A"] = found
         if descriptions:
             records["TXT"] = tuple(Texts(_strings(text)) for text in dict.fromkeys(descriptions))
         return Found(self.apex, records=records)
 
     def _service(
-        self, mesh: str, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
+        self, mesh: _Mesh, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
     ) -> Found:
-        index = self._names[mesh]
-        advertisements: list[tuple[NodeKey, Service]] = [
+        index = mesh.index
+        services: list[tuple[NodeKey, Service]] = [
             (key, each)
             for key in keys
             for each in index.services(key)
             if (service, protocol) == (f"_{each.name}", f"_{each.protocol}")
         ]
-        if not advertisements:
+        if not services:
             return Found(self.apex, exists=False)
-        targets = {key: (index.canonical(key), self._label(mesh), *self.apex) for key, _ in advertisements}
+        targets = {key: (index.canonical(key), self._label(mesh), *self.apex) for key, _ in services}
         records: dict[str, tuple[Data, ...]] = {
-            "SRV": tuple(Server(each.port, targets[key]) for key, each in advertisements),
+            "SRV": tuple(Server(each.port, targets[key]) for key, each in services),
             # A service without texts has one empty text (RFC 6763, 6.1).
-            "TXT": tuple(
-                dict.fromkeys(Texts(tuple(t.encode() for t in each.text) or (b"",)) for _, each in advertisements)
-            ),
+            "TXT": tuple(dict.fromkeys(Texts(tuple(t.encode() for t in each.text) or (b"",)) for _, each in services)),
         }
-        besides = {target: index.members[key].address for key, target in targets.items()}
-        return Found(self.apex, records={kind: records[kind] for kind in kinds}, besides=besides)
+        additional = {target: index.members[key].address for key, target in targets.items()}
+        return Found(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
-    def _mesh(self, label: str) -> str | None:
+    def _mesh_called(self, label: str) -> _Mesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
         cannot silently take over the names of another one."""
         if label in self._started:
-            return label
-        called = [mesh for mesh, name in self._started.items() if name == label]
+            return self._started[label]
+        called = [mesh for mesh in self._started.values() if mesh.name == label]
         return called[0] if len(called) == 1 else None
 
-    def _label(self, mesh: str) -> str:
+    def _label(self, mesh: _Mesh) -> str:
         """A label that leads only to this mesh."""
-        name = self._started[mesh]
-        return name if self._mesh(name) == mesh else mesh
+        return mesh.name if self._mesh_called(mesh.name) is mesh else mesh.id
 
     # Reverse look-ups.
 
     def _reverse(self, name: Name) -> Found | None:
         digits = "".join(reversed(name))
         apex = (*name[-_PREFIX:], *_REVERSE)
-        mesh = next((mesh for mesh in self._started if reverse_zone(overlay_prefix(mesh)) == apex), None)
+        mesh = next((mesh for mesh in self._started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
         if mesh is None:
             return None
         if len(name) == _PREFIX:
             return Found(apex, records={"NS": (Target(self.server),)})
-        index = self._names[mesh]
+        index = mesh.index
         if len(name) > _ADDRESS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
             return Found(apex, exists=False)
         missing_bits = 4 * (_ADDRESS - len(name))
         if missing_bits:
             begin = int(digits, 16)
             held = (member.address for member in index.members.table.values())
-            return Found(apex, any(int(each) >> missing_bits == begin for each in (*held, *index.devices)))
+            return Found(apex, any(int(each) >> missing_bits == begin for each in (*held, *index.static_clients)))
         address = IPv6Address(int(digits, 16))
         key = index.members.at(address)
-        best = (index.canonical(key),) if key is not None else index.device_labels(address)
+        best = (index.canonical(key),) if key is not None else index.static_client_labels(address)
         if not best:
             return Found(apex, exists=False)
         return Found(apex, records={"PTR": (Target((*best, self._label(mesh), *self.apex)),)})

@@ -1,11 +1,10 @@
 """Routes to prefixes through other members, across any number of meshes.
 
-    received_advertisements    the members' advertisements, verified hop by hop (`speaker`, `foreign_members`)
-    path_vector                chooses the paths, without loops at any moment
-    chosen_routes              makes routes for interfaces from the paths
+    received_advertisements    the advertisements in one mesh that count
+    member_advertisements      verifies those of one member hop by hop, with `foreign_members`
+    path_vector                chooses among the advertised routes, without loops at any moment
+    chosen_routes              makes routes for interfaces from the chosen ones
     routed_mesh                one mesh from the point of view of the routing table
-    hop_proofs                 the certificates that go with this node's advertisements
-    mesh_policies              mistakes in the configuration of several meshes
     core                       joins all of these for all meshes of the daemon
     mesh_ipv4                  IPv4 addresses and shared networks in one mesh
     host_planner               what the host needs for IPv4, exits and shared networks

@@ -1,7 +1,7 @@
 """Chooses which advertisements a bridge makes if there is not enough room for all. Each neighbour gets an equal share.
 
-A member of a mesh could invent hundreds of meshes and advertise paths into them. Bridges would pass these on, and each
-bridge has only limited room. So the room is divided hop by hop, as the paths branch. A node that advertises too much,
+A member of a mesh could invent hundreds of meshes and advertise routes into them. Bridges would pass these on, and each
+bridge has only limited room. So the room is divided hop by hop, as the routes branch. A node that advertises too much,
 or pretends that nodes beyond it do, only fills its own share.
 """
 
@@ -41,8 +41,8 @@ def choose(
     ):
         needed = {
             membership: foreign_proofs[membership]
-            for path in advertisement.paths
-            for membership in memberships(path, into)
+            for route in advertisement.paths
+            for membership in memberships(route, into)
             if membership in foreign_proofs
         }
         more = set(chain.from_iterable(needed.values())) - certificates
@@ -54,7 +54,7 @@ def choose(
 
 
 def _in_turn(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:
-    """Sort advertisements in the order in which they get room. All their paths have the same last `depth` hops, which
+    """Sort advertisements in the order in which they get room. All their routes have the same last `depth` hops, which
     are the nearest to this node."""
     ending = [advertisement for advertisement in advertisements if advertisement.length == depth]
     branches: dict[NodeKey, list[Advertisement]] = {}

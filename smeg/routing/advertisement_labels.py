@@ -1,6 +1,6 @@
 """The annexes for advertisements: one for each prefix, and one for each certificate that proves the hops.
 
-The certificates of all bridges on a bridge's paths have most of their issuers in common. So each certificate has an
+The certificates of all bridges on a bridge's routes have most of their issuers in common. So each certificate has an
 annex of its own, and is there only once. This file only checks the form.
 """
 
@@ -41,18 +41,18 @@ def bodies(
     found = dict(sorted(proofs.items()))
     for prefix, advertisement in sorted(advertisements.items()):
         found[f"{_ADVERTISEMENT}{prefix}"] = _packed(
-            [seal_path(path, prefix, mesh, seed) for path in advertisement.paths]
+            [seal_path(route, prefix, mesh, seed) for route in advertisement.paths]
         )
     return found
 
 
-def _packed(paths: list[MeshPath]) -> bytes:
-    """Pack as many paths as fit into one annex. Those with the most parts of the prefix come first."""
+def _packed(routes: list[MeshPath]) -> bytes:
+    """Pack as many routes as fit into one annex. Those with the most parts of the prefix come first."""
     packed, kept = b"", list[MeshPath]()
-    for path in sorted(paths, key=lambda path: (-path.mask.bit_count(), path.mask)):
-        more = pack_paths([*kept, path])
+    for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
+        more = pack_paths([*kept, route])
         if len(more) <= MAX_PATHS:
-            packed, kept = more, [*kept, path]
+            packed, kept = more, [*kept, route]
     return packed
 
 
@@ -89,10 +89,10 @@ def advertised_prefix(label: str) -> IPv6Network | None:
 
 def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
     """Read the advertisement in an annex. Raises `RemoteError`."""
-    paths = unpack_paths(annex.body)
+    routes = unpack_paths(annex.body)
     if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT):
         raise RemoteError("malformed", f"the offer {annex.label[:60]} is not a prefix")
-    return Advertisement(prefix, paths)
+    return Advertisement(prefix, routes)
 
 
 def networks_behind(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv6Network]:

@@ -1,6 +1,7 @@
-"""Turns the paths to a prefix into routes for interfaces.
+"""Turns the chosen routes to a prefix, with all their hops, into routes for interfaces, which only name the next
+member.
 
-The paths through bridges say themselves which parts of the prefix they are for. If several members have the prefix
+The routes through bridges say themselves which parts of the prefix they are for. If several members have the prefix
 behind them, each node chooses among these by rendezvous hashing.
 """
 

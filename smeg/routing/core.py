@@ -1,18 +1,19 @@
 """The core of the routing table: chooses the routes of all meshes, and what this node advertises in each.
 
-`received_advertisements` decides which advertisements of members are valid, `path_vector` chooses the paths, and
+`received_advertisements` decides which advertisements of members are valid, `path_vector` chooses among them, and
 `routed_mesh` keeps the routes and advertisements of one mesh. This file joins them for all meshes of the daemon. It
 emits the routes of each interface, and the advertisements that `smeg.local` signs and publishes.
 
-A node in several meshes has an address in each. Packets from its address in a mesh have to take the path that an
-ordinary member of that mesh with this address would take, because other nodes accept them only on that path. So there
+A node in several meshes has an address in each. Packets from its address in a mesh have to take the route that an
+ordinary member of that mesh with this address would take, because other nodes accept them only on that route. So there
 is one table for forwarded packets, and another one for each address. The table for an address knows only that mesh, and
 this node's own advertisements in it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import IPv6Network
@@ -26,14 +27,12 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
 from smeg.model.ipv4 import network_of
-from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.paths import MAX_NAME, Advertisement, MeshPath, may_advertise
+from smeg.model.load_sharing import part_of
+from smeg.model.paths import MAX_NAME, Advertisement, MeshPath, memberships
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
 from smeg.routing.advertisement_labels import advertised, read_advertisement
 from smeg.routing.chosen_routes import chosen_routes
-from smeg.routing.hop_proofs import hop_proofs
-from smeg.routing.mesh_policies import ambiguous_names, bridged_by_others
 from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused, bridged_around, name_doubled
 from smeg.routing.received_advertisements import AFTER_START
@@ -152,7 +151,7 @@ class RoutingTable:
             out += self._send_routes(mesh, schedule)
         for mesh in meshes:
             out += self._send_advertisements(mesh, schedule)
-            out += self._report_refused(self._meshes[mesh])
+            out += self._meshes[mesh].alarms()
             out += self._report_problems(mesh)
         return out
 
@@ -186,7 +185,7 @@ class RoutingTable:
 
     @property
     def paths(self) -> PathVector:
-        """The chosen paths to all prefixes, for inspection."""
+        """The chosen routes to all prefixes, for inspection."""
         return self._table
 
     def _touch(self, mesh: str) -> RoutedMesh:
@@ -198,7 +197,7 @@ class RoutingTable:
 
     def _set_policies(self) -> list[Message]:
         """Find the policy of each mesh."""
-        ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
+        ambiguous = _ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
             policy = self._policy.of(mesh, "" if mesh in ambiguous else routed.name)
             if policy != routed.policy:
@@ -216,18 +215,15 @@ class RoutingTable:
             # Check all certificates even if none has expired, because the wall clock may have been set back.
             self._expiry_at = None
             return set(self._meshes)
-        joined = filter(self._is_member, self._meshes.values())
-        return {routed.id for routed in joined if schedule.is_due(routed.next_check())}
+        return {
+            mesh for mesh, routed in self._meshes.items() if routed.is_member and schedule.is_due(routed.next_check())
+        }
 
     # Received advertisements.
 
-    def _is_member(self, routed: RoutedMesh) -> bool:
-        """Whether this node is a member of the mesh, as far as it knows."""
-        return self._own in routed.received.members and routed.started_at is not None
-
     def _receive(self, mesh: str, overlays: frozenset[IPv6Network], now: float) -> list[Message]:
         routed = self._meshes[mesh]
-        if not self._is_member(routed):
+        if not routed.is_member:
             return []
         routed.part = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.part, routed.policy.bridge)
@@ -248,7 +244,7 @@ class RoutingTable:
 
     def _check_bridges(self) -> list[Message]:
         """Raise an alarm when other nodes begin to bridge meshes that this node keeps apart."""
-        before, self._bridged_by_others = self._bridged_by_others, bridged_by_others(self._meshes.values())
+        before, self._bridged_by_others = self._bridged_by_others, _bridged_by_others(self._meshes.values())
         return [m.Alarm(pair[0], self._bridge_problem(*pair)) for pair in sorted(self._bridged_by_others - before)]
 
     def _bridge_problem(self, apart: str, bridged: str) -> Problem:
@@ -258,7 +254,7 @@ class RoutingTable:
         """If this node has several addresses, keep a table for each of them."""
         joined = [routed for routed in self._meshes.values() if routed.part is not None]
         for routed in joined:
-            routed.keep_own_table(self._behind, among_others=len(joined) > 1)
+            routed.keep_own_table(self._behind, has_other_addresses=len(joined) > 1)
 
     # Routes and own advertisements.
 
@@ -270,43 +266,28 @@ class RoutingTable:
                 if routed.part is None:
                     continue
                 routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
-                self._update_advertisement(mesh, routed, prefix)
+                self._update_advertisement(routed, prefix)
 
-    def _update_advertisement(self, mesh: str, routed: RoutedMesh, prefix: IPv6Network) -> None:
-        advertisement = self._table.advertisement(mesh, prefix)
+    def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
+        advertisement = self._table.advertisement(routed.id, prefix)
         if advertisement is None:
             routed.refused.pop(prefix, None)
-        elif self._may_advertise(mesh, routed, advertisement):
+        elif routed.may_advertise(advertisement):
             advertisement = self._with_names(advertisement, routed)
         else:
             advertisement = None
         routed.set_advertisement(prefix, advertisement)
 
     def _with_names(self, advertisement: Advertisement, routed: RoutedMesh) -> Advertisement:
-        """Add the names of this node and of the mesh that the path crosses. People in other meshes cannot find them
+        """Add the names of this node and of the mesh that the route crosses. People in other meshes cannot find them
         out."""
         own = routed.received.members[self._own].record.name
-        paths = []
-        for path in advertisement.paths:
-            *before, last = path.hops
+        routes = []
+        for route in advertisement.paths:
+            *before, last = route.hops
             crossed = self._meshes[last.mesh].name if last.mesh else ""
-            paths.append(MeshPath((*before, replace(last, name=own[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
-        return Advertisement(advertisement.prefix, tuple(paths))
-
-    def _may_advertise(self, mesh: str, routed: RoutedMesh, advertisement: Advertisement) -> bool:
-        prefix, own = advertisement.prefix, prefix_is_own(advertisement, self._own)
-        if not routed.policy.exports.passes(prefix) and prefix != DEFAULT:
-            return False
-        # A default route from another member is only for this node. Others choose their exits themselves.
-        if prefix == DEFAULT and not own:
-            return False
-        granted = self._grant(mesh, self._own)
-        allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))
-        if own and not allowed:
-            routed.refused.setdefault(prefix, False)
-        else:
-            routed.refused.pop(prefix, None)
-        return allowed
+            routes.append(MeshPath((*before, replace(last, name=own[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
+        return Advertisement(advertisement.prefix, tuple(routes))
 
     # Messages.
 
@@ -323,7 +304,7 @@ class RoutingTable:
 
     def _send_advertisements(self, mesh: str, schedule: Schedule) -> list[Message]:
         """Publish new advertisements after the interfaces have got the routes, because other nodes use an advertised
-        path at once. Withdrawals do not wait."""
+        route at once. Withdrawals do not wait."""
         routed = self._meshes[mesh]
         if routed.part is None:
             return []
@@ -338,17 +319,26 @@ class RoutingTable:
                 mesh,
                 self._version,
                 advertisements,
-                hop_proofs(self._own, self._meshes, mesh, advertisements.values()),
+                self._hop_proofs(mesh, advertisements.values()),
                 routed.ipv4.number,
                 routed.ipv4.shares,
                 self._policy.ipv4_for_all,
             )
         ]
 
-    def _report_refused(self, routed: RoutedMesh) -> list[Message]:
-        new = sorted(prefix for prefix, is_reported in routed.refused.items() if not is_reported)
-        routed.refused = dict.fromkeys(routed.refused, True)
-        return [m.Alarm(routed.id, advertise_refused(prefix)) for prefix in new]
+    def _hop_proofs(
+        self, into: str, advertisements: Iterable[Advertisement]
+    ) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
+        """The certificates that prove the hops of advertisements to the members of `into`, by mesh and bridge."""
+        proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
+        for route in (route for advertisement in advertisements for route in advertisement.paths):
+            for mesh, node in memberships(route, into):
+                if node == self._own:
+                    proofs[mesh, node] = self._meshes[mesh].own_certificates
+                elif (mesh, node) not in proofs:
+                    *_, advertiser, own = route.hops
+                    proofs[mesh, node] = self._meshes[own.mesh].received.certificates(advertiser.node, mesh, node)
+        return proofs
 
     def _report_problems(self, mesh: str) -> list[Message]:
         """Report the present problems if they have changed, but no more than a person would read."""
@@ -358,7 +348,7 @@ class RoutingTable:
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]
-        if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
+        if mesh in _ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(name_doubled(routed.name, mesh))
         problems = (*found, *routed.received.refused())[:MOST_PROBLEMS]
         if problems == routed.problems:
@@ -373,7 +363,27 @@ class RoutingTable:
         return not starting or schedule.is_due(routed.started_at + GRACE)
 
 
-def prefix_is_own(advertisement: Advertisement, own: NodeKey) -> bool:
-    """Whether the prefix is behind this node itself."""
-    first = advertisement.paths[0].hops[0]
-    return not first.mesh and first.node == own
+def _ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) -> frozenset[str]:
+    """The ids of the meshes that share a name for which there are settings. These apply to neither mesh, because the
+    founder of a mesh can choose any name."""
+    names = Counter(mesh.name for mesh in meshes)
+    return frozenset(mesh.id for mesh in meshes if mesh.name and names[mesh.name] > 1 and mesh.name in configured)
+
+
+def _bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
+    """The pairs of meshes that other nodes bridge, but this node does not. The first is the one that it keeps apart.
+    When packets of both pass through this node, it cannot distinguish them."""
+    joined = [mesh for mesh in meshes if mesh.part is not None]
+    apart = {mesh.id for mesh in joined if not mesh.policy.bridge}
+    bridged = [mesh for mesh in joined if mesh.policy.bridge]
+    if not apart or len(bridged) < 2:
+        return frozenset()
+    return frozenset(
+        (hop.mesh, mesh.id)
+        for mesh in bridged
+        for advertisements in mesh.received.valid().values()
+        for advertisement in advertisements.values()
+        for route in advertisement.paths
+        for hop in route.hops
+        if hop.mesh in apart
+    )

@@ -49,7 +49,7 @@ _foreign_proofs: WeakValueDictionary[bytes, ForeignMembers] = WeakValueDictionar
 """By the hash of all certificates."""
 
 
-class Speaker:
+class MemberAdvertisements:
     """The advertisements of the member `node` in the mesh `into`."""
 
     def __init__(self, into: str, node: NodeKey, verifier: Verifier) -> None:
@@ -58,7 +58,8 @@ class Speaker:
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
         self._checked: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
-        """The member's standing, the own meshes and the time (seconds since 1970) at the last check."""
+        """The member's certificate, the prefixes of the own meshes, and the time (seconds since 1970) at the last
+        check."""
         self._certificates: tuple[bytes, ...] = ()
         self._read: dict[str, _Read] = {}
         """The advertisement in each annex, by label."""
@@ -73,7 +74,7 @@ class Speaker:
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
-        """The valid advertisements, by prefix. This is a new object whenever one of them changes."""
+        """The valid advertisements, by prefix."""
         self.until: int | None = None
         """When the next certificate on which they depend expires, in seconds since 1970."""
         self.check_at: float | None = None
@@ -113,10 +114,10 @@ class Speaker:
         """Whether the results of the last check still hold."""
         if self._checked is None:
             return False
-        then, known, at = self._checked
+        checked, checked_overlays, at = self._checked
         # If the clock is set back, certificates become valid again.
         expired = wall < at or (self.until is not None and wall >= self.until)
-        return then is certified and known == overlays and not expired
+        return checked is certified and checked_overlays == overlays and not expired
 
     def _read_changes(self, annexes: Mapping[str, Annex]) -> tuple[int, set[str]]:
         """Read the annexes that are new. Returns the cost in bytes, and the labels whose annexes have changed."""
@@ -175,12 +176,8 @@ class Speaker:
                     self._valid[label] = found
             except RemoteError as error:
                 refused[label] = error.problem.message
-        advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
+        self.advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
         before, self._refused = self._refused, dict(sorted(refused.items()))
-        if advertisements.keys() != self.advertisements.keys() or any(
-            advertisements[prefix] is not self.advertisements[prefix] for prefix in advertisements
-        ):
-            self.advertisements = advertisements
         if refused != before:
             self.problem = self._problem(member, list(self._refused)) if refused else None
         new = [label for label, why in self._refused.items() if before.get(label) != why]

@@ -1,10 +1,10 @@
 """The verified advertisements of the members of one mesh. They are the input of the path vector.
 
-An advertisement counts if its author is a live member, every hop is signed and proven (`speaker`), and the user's
-filter accepts it.
+An advertisement counts if its author is a live member, every hop is signed and proven (`member_advertisements`), and
+the user's filter accepts it.
 
-A node that was away may still advertise outdated paths over other bridges. The real paths may have become longer, and
-may now lead through nodes that would use this one. So these paths count only after the node has had time to withdraw
+A node that was away may still advertise outdated routes over other bridges. The real routes may have become longer, and
+may now lead through nodes that would use this one. So these routes count only after the node has had time to withdraw
 them.
 
 Only nodes that advertise something are checked, so a change among thousands of members costs little.
@@ -13,7 +13,6 @@ Only nodes that advertise something are checked, so a change among thousands of 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import node_id
@@ -26,23 +25,13 @@ from smeg.model.members import Members
 from smeg.model.paths import Advertisements
 from smeg.model.route_policy import MeshPolicy
 from smeg.routing.advertisement_labels import is_for_routes
-from smeg.routing.foreign_members import ForeignMembers
-from smeg.routing.speaker import GrantHere, Speaker
+from smeg.routing.member_advertisements import GrantHere, MemberAdvertisements
 
 AFTER_START = 3.0
 """seconds after its start before a node updates the advertisements that it made earlier."""
 AFTER_RETURN = AFTER_START + 1.0
-"""seconds before all paths of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
+"""seconds before all routes of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
 and the news needs some time."""
-
-
-@dataclass(frozen=True, slots=True)
-class _Passed:
-    """The advertisements of a member that the user's filter accepts."""
-
-    advertisements: Advertisements
-    policy: MeshPolicy
-    passed: Advertisements
 
 
 class ReceivedAdvertisements:
@@ -59,11 +48,10 @@ class ReceivedAdvertisements:
         self._scanned: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._advertising: frozenset[NodeKey] = frozenset()
         """The nodes that advertise something in the annexes `_scanned`."""
-        self._speakers: dict[NodeKey, Speaker] = {}
-        self._passed: dict[NodeKey, _Passed] = {}
+        self._verified: dict[NodeKey, MemberAdvertisements] = {}
         self._valid: dict[NodeKey, Advertisements] = {}
         self._returned: dict[NodeKey, float] = {}
-        """The nodes that have come back, and when all of their paths count again."""
+        """The nodes that have come back, and when all of their routes count again."""
         self.problems: list[Problem] = []
         """Problems with advertisements that were rejected since this list was last emptied."""
         self.proofs_changed = False
@@ -72,7 +60,7 @@ class ReceivedAdvertisements:
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
         """Set the members that count as dead."""
         self._returned = {node: at for node, at in self._returned.items() if node not in pruned and at > now}
-        self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._speakers}
+        self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
 
     def update(
@@ -87,7 +75,7 @@ class ReceivedAdvertisements:
             self._advertising = frozenset(
                 node for node, annexes in self.annexes.items() if any(map(is_for_routes, annexes))
             )
-        for node in sorted(self._advertising | self._speakers.keys()):
+        for node in sorted(self._advertising | self._verified.keys()):
             advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
             before = self._valid.get(node, {})
             if advertisements is before:
@@ -104,25 +92,25 @@ class ReceivedAdvertisements:
 
     def refused(self) -> list[Problem]:
         """The present problems: one for each member with advertisements that are rejected."""
-        return [speaker.problem for _, speaker in sorted(self._speakers.items()) if speaker.problem is not None]
+        return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
 
     def valid(self) -> Mapping[NodeKey, Advertisements]:
         """All advertisements that count now."""
         return self._valid
 
-    def foreign_proofs(self, node: NodeKey) -> ForeignMembers | None:
-        """The members of other meshes that a member's certificates prove."""
-        speaker = self._speakers.get(node)
-        return speaker.foreign_proofs if speaker is not None else None
+    def certificates(self, advertiser: NodeKey, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
+        """The certificates by which a member proves that `node` is in another mesh."""
+        verified = self._verified.get(advertiser)
+        return verified.foreign_proofs.certificates(mesh, node) if verified is not None else ()
 
     @property
     def may_expire(self) -> bool:
         """Whether any member advertises something. Then there are certificates that may expire."""
-        return bool(self._speakers)
+        return bool(self._verified)
 
     def next_check(self) -> float | None:
         """When to check a member again that has changed too much or has come back, in monotonic seconds."""
-        postponed = [speaker.check_at for speaker in self._speakers.values() if speaker.check_at is not None]
+        postponed = [verified.check_at for verified in self._verified.values() if verified.check_at is not None]
         return min([*postponed, *self._returned.values()], default=None)
 
     def _advertisements(
@@ -136,37 +124,30 @@ class ReceivedAdvertisements:
     ) -> Advertisements:
         member, annexes = self.members.get(node), self.annexes.get(node)
         if member is None or annexes is None or node == self._own:
-            self._speakers.pop(node, None)
-            self._passed.pop(node, None)
+            self._verified.pop(node, None)
             return {}
-        speaker = self._speakers.get(node)
-        if speaker is None:
-            speaker = self._speakers[node] = Speaker(self._mesh, node, self._verifier)
-        proven = speaker.foreign_proofs
-        problem = speaker.check(member, annexes, overlays, own_grant, wall, now)
+        verified = self._verified.get(node)
+        if verified is None:
+            verified = self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
+        proven = verified.foreign_proofs
+        problem = verified.check(member, annexes, overlays, own_grant, wall, now)
         self.problems += [problem] if problem is not None else []
-        self.proofs_changed |= speaker.foreign_proofs is not proven
+        self.proofs_changed |= verified.foreign_proofs is not proven
         if node in self.pruned:
             return {}
-        advertisements = self._filtered(node, speaker.advertisements, policy)
+        advertisements = _filtered(verified.advertisements, node, policy)
         if node not in self._returned:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 
-    def _filtered(self, node: NodeKey, advertisements: Advertisements, policy: MeshPolicy) -> Advertisements:
-        known = self._passed.get(node)
-        if known is None or known.advertisements is not advertisements or known.policy is not policy:
-            rejected = [prefix for prefix in advertisements if not _wanted(prefix, node, policy)]
-            passed = (
-                {p: advertisement for p, advertisement in advertisements.items() if p not in rejected}
-                if rejected
-                else advertisements
-            )
-            known = self._passed[node] = _Passed(advertisements, policy, passed)
-        return known.passed
 
-
-def _wanted(prefix: IPv6Network, node: NodeKey, policy: MeshPolicy) -> bool:
-    if prefix != DEFAULT:
-        return policy.imports.passes(prefix)
-    return policy.accept_defaults and policy.exit in ("", node_id(node))
+def _filtered(advertisements: Advertisements, node: NodeKey, policy: MeshPolicy) -> Advertisements:
+    """The advertisements of a member that the user's policy accepts."""
+    if not policy.imports.rules and DEFAULT not in advertisements:
+        return advertisements
+    is_accepted_exit = policy.accept_defaults and policy.exit in ("", node_id(node))
+    return {
+        prefix: advertisement
+        for prefix, advertisement in advertisements.items()
+        if (is_accepted_exit if prefix == DEFAULT else policy.imports.passes(prefix))
+    }

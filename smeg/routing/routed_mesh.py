@@ -15,17 +15,18 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.model.ipv4 import network_of
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.paths import Advertisement
+from smeg.model.paths import Advertisement, may_advertise
 from smeg.model.route_policy import MeshPolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
 from smeg.routing.chosen_routes import chosen_routes
 from smeg.routing.mesh_ipv4 import MeshIpv4
 from smeg.routing.path_vector import PathVector
+from smeg.routing.problems import advertise_refused
 from smeg.routing.received_advertisements import ReceivedAdvertisements
 from smeg.schedule import Schedule
 
-APART = 0.1
+ROUTES_INTERVAL = 0.1
 """seconds between two changes of one interface's routes. The first change is sent at once. Changes that follow closely
 are sent together."""
 Routes = dict[IPv6Network, tuple[Route, ...]]
@@ -59,7 +60,7 @@ class RoutedMesh:
         self.problems: tuple[Problem, ...] = ()
         """The problems that were reported last."""
         self._statics: Routes = {}
-        """Routes to devices without a daemon, through the peers that vouch for them."""
+        """Routes to static clients, through the peers that vouch for them."""
         self.ipv4 = MeshIpv4(mesh, own)
         self.ipv4_network = network_of(mesh)
         self._routes: Routes = {}
@@ -73,13 +74,18 @@ class RoutedMesh:
 
     # Received advertisements.
 
+    @property
+    def is_member(self) -> bool:
+        """Whether the mesh has started, and this node is among its members."""
+        return self._own in self.received.members and self.started_at is not None
+
     def grant(self, node: NodeKey) -> Grant | None:
         """The permissions of a member in this mesh."""
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
     def update_statics(self, wall: int) -> None:
-        """Update the routes to devices without a daemon, which are listed in annexes."""
+        """Update the routes to static clients, which are listed in annexes."""
         found = static_clients(self.id, self.received.members, self.received.annexes, wall)
         statics: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
@@ -111,10 +117,10 @@ class RoutedMesh:
         """Whether routes depend on certificates that may expire."""
         return self.received.may_expire or bool(self._statics)
 
-    def keep_own_table(self, behind: Iterable[IPv6Network], among_others: bool) -> None:
+    def keep_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
         assert self.part is not None
-        if not among_others:
+        if not has_other_addresses:
             self.own_table = None
             self._routes_sent &= not self._own_routes
             self._own_routes.clear()
@@ -142,6 +148,27 @@ class RoutedMesh:
             routes = chosen_routes(self._own, prefix, self.own_table.taken(prefix), shard_bits)
             found = tuple(route for _, route in routes if route.via != self._own)
             self._routes_sent &= not _set(self._own_routes, prefix, found if prefix != DEFAULT else ())
+
+    def may_advertise(self, advertisement: Advertisement) -> bool:
+        """Whether the user's filter and this node's certificate allow it. Updates `refused`."""
+        prefix, first = advertisement.prefix, advertisement.paths[0].hops[0]
+        is_behind = not first.mesh and first.node == self._own
+        # A default route from another member is only for this node. Others choose their exits themselves.
+        if not (is_behind if prefix == DEFAULT else self.policy.exports.passes(prefix)):
+            return False
+        granted = self.grant(self._own)
+        allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))
+        if is_behind and not allowed:
+            self.refused.setdefault(prefix, False)
+        else:
+            self.refused.pop(prefix, None)
+        return allowed
+
+    def alarms(self) -> list[m.Alarm]:
+        """An alarm for each prefix that was refused since the last call."""
+        new = sorted(prefix for prefix, is_reported in self.refused.items() if not is_reported)
+        self.refused = dict.fromkeys(self.refused, True)
+        return [m.Alarm(self.id, advertise_refused(prefix)) for prefix in new]
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         """Set this node's advertisement for a prefix."""
@@ -171,11 +198,11 @@ class RoutedMesh:
         return dict(self.published)
 
     def forget_through(self, mesh: str) -> None:
-        """This node is no longer in `mesh`. Drop the published advertisements of paths through it."""
+        """This node is no longer in `mesh`. Drop the published advertisements of routes through it."""
         through = [
             prefix
             for prefix, advertisement in self.published.items()
-            if any(path.hops[-1].mesh == mesh for path in advertisement.paths)
+            if any(route.hops[-1].mesh == mesh for route in advertisement.paths)
         ]
         for prefix in through:
             del self.published[prefix]
@@ -186,7 +213,7 @@ class RoutedMesh:
 
     def routes_message(self, version: int, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface."""
-        self._routes_sent, self._next_routes_at = True, now + APART
+        self._routes_sent, self._next_routes_at = True, now + ROUTES_INTERVAL
         self.unsent_routes.clear()
         differing = {
             prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen

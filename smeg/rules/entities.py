@@ -16,7 +16,7 @@ from smeg.documents.signed_settings import newest
 from smeg.model import ipv4
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from smeg.model.shares import holders, range_of, shares
+from smeg.model.shares import held_range, holders, shares
 from smeg.model.static_clients import static_clients
 from smeg.model.tags import tags_of_members
 from smeg.routing.advertisement_labels import advertised, networks_behind
@@ -31,7 +31,7 @@ SHOWN = 4
 class Kind(Enum):
     MEMBER = "member"
     PHONE = "phone"
-    """A device without a daemon."""
+    """A static client."""
     NETWORK = "network"
     """Behind a member, or a part of such a network."""
     OUTSIDE = "outside"
@@ -122,7 +122,7 @@ def _networks(mesh: IPv4Network, members: Members, annexes: Mapping[NodeKey, Map
     through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, found in shared.items():
         for share in found:
-            part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
+            part = held_range(mesh, share, ranges)
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
             through.setdefault((share.site, networks), set()).add(node)
     for node in annexes.keys() & members.keys():

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.load_sharing import PARTS, WHOLE, heft, links, part_of, prefixes, rendezvous, shards
+from smeg.model.load_sharing import PARTS, WHOLE, bridge_cost, link_costs, part_of, prefixes, rendezvous, shards
 from tests.builders import QUICK
 
 MESH = mesh_id(bytes(32))
@@ -36,7 +36,7 @@ def test_the_prefixes_of_some_parts_hold_the_addresses_in_them_and_no_others(mas
 @QUICK
 @given(st.integers(0, PARTS - 1), st.integers(0, PARTS - 1))
 def test_both_ends_of_a_link_find_the_same_cost(a: int, b: int) -> None:
-    assert links(MESH, a)[b] == links(MESH, b)[a] > 0
+    assert link_costs(MESH, a)[b] == link_costs(MESH, b)[a] > 0
 
 
 @pytest.mark.parametrize("weights", [(1, 1), (1, 2), (1, 3, 4), (5, 1), (1, 1, 1, 1, 1, 5)])
@@ -47,7 +47,7 @@ def test_a_bridge_gets_what_its_weight_says(weights: tuple[int, ...]) -> None:
         near, far = mesh_id(number.to_bytes(32, "big")), mesh_id((number + 1000).to_bytes(32, "big"))
         for part in range(0, PARTS, 4):
             costs = [
-                links(near, 5 * n % PARTS)[part] + links(far, 3 * n % PARTS)[part] + heft(weight)
+                link_costs(near, 5 * n % PARTS)[part] + link_costs(far, 3 * n % PARTS)[part] + bridge_cost(weight)
                 for n, weight in enumerate(weights)
             ]
             load[min(range(len(weights)), key=costs.__getitem__)] += 1

@@ -18,9 +18,11 @@ from smeg.model.paths import (
     HOP_BYTES,
     MAX_PATHS,
     Advertisement,
+    Allowed,
     Hop,
     MeshPath,
-    check_advertisement,
+    check_allowed,
+    check_signed,
     pack_paths,
     seal_path,
     unpack_paths,
@@ -30,6 +32,11 @@ from tests.builders import QUICK, secret
 MESHES = [mesh_id(bytes([number]) * 32) for number in range(5)]
 SEEDS = [secret(f"bridge {number}") for number in range(5)]
 LAN = IPv6Network("2001:db8:1::/48")
+
+
+def check_advertisement(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
+    check_signed(advertisement, into, by)
+    check_allowed(advertisement, into, by, allowed)
 
 
 def grant(*prefixes: IPv6Network, exit_allowed: bool = False) -> Grant:
@@ -98,18 +105,18 @@ def test_a_bridge_cannot_claim_a_mesh_that_it_is_not_in() -> None:
     refused("unproven-way", resign(MeshPath((chain(1).hops[0], near)), 3, 2), 3, 2)
 
 
-def test_a_way_counts_only_in_the_mesh_and_from_the_node_for_which_it_was_made() -> None:
+def test_a_route_counts_only_in_the_mesh_and_from_the_node_for_which_it_was_made() -> None:
     refused("bad-signature", chain(2), 3, 1)
     refused("forged-way", chain(2), 2, 2)
 
 
-def test_a_way_through_one_mesh_twice_is_a_loop() -> None:
+def test_a_route_through_one_mesh_twice_is_a_loop() -> None:
     hops = chain(2).hops
     back = Hop(MESHES[2], node_key(SEEDS[1]), 0, 0)
     refused("looping-way", resign(MeshPath((*hops, back)), 1, 1), 1, 1)
 
 
-def test_a_bridge_cannot_take_parts_that_were_not_offered_to_it() -> None:
+def test_a_bridge_cannot_take_parts_that_were_not_advertised_to_it() -> None:
     part = replace(chain(1).hops[0], mask=1)
     first = resign(MeshPath((part,)), 1, 0)
     refused("forged-way", resign(MeshPath((*first.hops, replace(chain(2).hops[1], mask=3))), 2, 1), 2, 1)
@@ -133,7 +140,7 @@ def test_the_default_route_is_allowed_by_name_alone() -> None:
     advertised(DEFAULT, grant(exit_allowed=True))
 
 
-def test_the_way_into_another_mesh_needs_no_permission() -> None:
+def test_the_route_into_another_mesh_needs_no_permission() -> None:
     check_advertisement(
         Advertisement(overlay_prefix(MESHES[0]), (chain(1),)), MESHES[1], node_key(SEEDS[0]), lambda mesh, node: grant()
     )
@@ -141,7 +148,7 @@ def test_the_way_into_another_mesh_needs_no_permission() -> None:
 
 @QUICK
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 2), st.integers(0, 2)), min_size=1, max_size=9))
-def test_ways_that_share_hops_come_out_of_the_wire_as_they_went_in(drawn: list[tuple[int, int, int]]) -> None:
+def test_routes_that_share_hops_come_out_of_the_wire_as_they_went_in(drawn: list[tuple[int, int, int]]) -> None:
     paths = [
         MeshPath(tuple(Hop(MESHES[0], node_key(SEEDS[0]), *turns[:2]) for turns in [drawn[0], *drawn[:n]]))
         for n in (1, 2)

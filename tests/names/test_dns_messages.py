@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.profile import BLANK, NodeProfile, Service
-from smeg.names.dns_messages import BURST, KEPT, LARGEST, MADE, SMALLEST, TTL, Responder
+from smeg.names.dns_messages import BURST, LARGEST, MAX_CACHED, SMALLEST, TTL, UNCACHED_COST, Responder
 from smeg.names.zone import Name, reverse_name
 from tests.builders import QUICK
 from tests.names.named_meshes import alias, labels, members, show, zone_of
@@ -143,10 +143,10 @@ def test_nothing_is_remembered_that_has_changed() -> None:
 
 def test_the_cache_of_answers_is_bounded() -> None:
     responder = Responder(ZONE)
-    for number in range(KEPT + 50):
+    for number in range(MAX_CACHED + 50):
         raw = bytes(12) + number.to_bytes(2, "big")
         assert responder.answer(raw, False, float(number)) is not None
-        assert len(responder._kept) <= KEPT
+        assert len(responder._cache) <= MAX_CACHED
 
 
 def test_a_service_comes_with_the_address_of_its_node() -> None:
@@ -225,9 +225,12 @@ def test_queries_over_the_rate_limit_are_dropped_until_a_second_later_and_cached
     query = question("web.home.smeg").to_wire()
     answers = [responder.answer(query, False, 0.0) for _ in range(int(BURST + 50))]
     answered = len([each for each in answers if each is not None])
-    assert BURST - MADE <= answered <= BURST
+    assert BURST - UNCACHED_COST <= answered <= BURST
     assert responder.dropped == len(answers) - answered
     assert responder.answer(query, False, 1.0) is not None
     responder = Responder(ZONE)
-    made = [responder.answer(question(f"x{n}.home.smeg").to_wire(), False, 0.0) for n in range(int(BURST / MADE) + 50)]
-    assert BURST / MADE - 1 <= len([each for each in made if each is not None]) <= BURST / MADE + 1
+    made = [
+        responder.answer(question(f"x{n}.home.smeg").to_wire(), False, 0.0)
+        for n in range(int(BURST / UNCACHED_COST) + 50)
+    ]
+    assert BURST / UNCACHED_COST - 1 <= len([each for each in made if each is not None]) <= BURST / UNCACHED_COST + 1

@@ -139,10 +139,10 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
         advertising = having((name, protocol))
         advertising = [one for one in advertising if one.key not in dead] or advertising
         assert found.exists == bool(advertising)
-        assert sorted(found.besides.values()) == sorted(one.address for one in advertising)
+        assert sorted(found.additional.values()) == sorted(one.address for one in advertising)
         for server in found.records.get("SRV", ()):
             assert isinstance(server, Server)
-            assert addresses(zone, ".".join(server.target)) == [found.besides[server.target]]
+            assert addresses(zone, ".".join(server.target)) == [found.additional[server.target]]
     for one in everybody.values():
         for service in one.record.card.services:
             found = zone.find(labels(f"_{service.name}._{service.protocol}.{id_of(one)}.home.smeg"))

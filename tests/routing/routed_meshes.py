@@ -24,7 +24,7 @@ from smeg.model.paths import Advertisement
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable
-from smeg.routing.routed_mesh import APART
+from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.builders import WALL, Desk, MadeMesh, Node, grant, secret
 
 Papers = dict[tuple[str, NodeKey], tuple[bytes, ...]]
@@ -106,8 +106,8 @@ class Meshes:
         for _ in range(50):
             if self._round():
                 continue
-            # Routes that change again within `APART` are told a little later.
-            self.now += APART
+            # Routes that change again within `ROUTES_INTERVAL` are told a little later.
+            self.now += ROUTES_INTERVAL
             if not self._round():
                 return
         raise AssertionError("it never comes to rest")

@@ -17,7 +17,7 @@ from smeg.model.load_sharing import part_of
 from smeg.model.paths import Advertisement, Hop, MeshPath, pack_paths, seal_path
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
-from smeg.routing.speaker import CHECK_BURST
+from smeg.routing.member_advertisements import CHECK_BURST
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, Papers, annex, forge, mute
 

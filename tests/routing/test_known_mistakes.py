@@ -76,7 +76,7 @@ def test_a_default_route_enters_no_other_mesh_whoever_bridges_and_accepts_it() -
 # Paths.
 
 
-def test_a_shorter_way_replaces_all_equals_of_the_longer_one_and_they_all_return() -> None:
+def test_a_shorter_route_replaces_all_equals_of_the_longer_one_and_they_all_return() -> None:
     world = Meshes("a", "b", "c")
     seats = [world.add(f"seat {number}", "a") for number in range(12)]
     longer = {world.add(f"long {number}", "ab", BRIDGE).key for number in range(3)}
@@ -102,7 +102,7 @@ def test_a_shorter_way_replaces_all_equals_of_the_longer_one_and_they_all_return
     assert through() == before
 
 
-def test_a_way_that_becomes_longer_is_taken_without_being_withdrawn_first() -> None:
+def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() -> None:
     world = Meshes("a", "b", "c")
     one = world.add("one", "a")
     bridge = world.add("bridge", "abc", BRIDGE)

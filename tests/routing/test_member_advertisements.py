@@ -12,7 +12,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.routing.speaker import Speaker
+from smeg.routing.member_advertisements import MemberAdvertisements
 from tests.builders import QUICK, VERIFIER, WALL
 from tests.routing.routed_meshes import Meshes, annex, chain
 
@@ -47,14 +47,14 @@ def test_a_bridge_that_changes_what_it_says_is_judged_as_one_that_says_it_for_th
     def here(of: str, node: NodeKey) -> Grant | None:
         return member.certified.grant if (of, node) == (mesh, member.key) else None
 
-    before = Speaker(mesh, member.key, VERIFIER)
+    before = MemberAdvertisements(mesh, member.key, VERIFIER)
     for moment in range(data.draw(st.integers(1, 6))):
         without = data.draw(st.sets(st.sampled_from(range(len(true))), max_size=2))
         chosen = [one for place, one in enumerate(true) if place not in without]
         stands = {one.label: one for one in chosen + data.draw(st.lists(st.sampled_from(false), max_size=2))}
-        anew = Speaker(mesh, member.key, VERIFIER)
-        for speaker in (before, anew):
-            speaker.check(member, stands, overlays, here, WALL, float(moment))
+        anew = MemberAdvertisements(mesh, member.key, VERIFIER)
+        for verified in (before, anew):
+            verified.check(member, stands, overlays, here, WALL, float(moment))
         assert before.advertisements == anew.advertisements
         assert before.until == anew.until
         assert before.problem == anew.problem

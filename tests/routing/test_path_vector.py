@@ -74,7 +74,7 @@ def check_symmetric(world: World) -> None:
 
 @FEW
 @given(SEEDS)
-def test_every_way_is_a_shortest_and_the_same_in_both_directions(seed: int) -> None:
+def test_every_route_is_a_shortest_and_the_same_in_both_directions(seed: int) -> None:
     world = random_world(seed)
     world.rest()
     check_shortest(world)
@@ -83,7 +83,7 @@ def test_every_way_is_a_shortest_and_the_same_in_both_directions(seed: int) -> N
 
 @FEW
 @given(SEEDS)
-def test_deaths_and_returns_never_make_a_circle_and_end_in_shortest_ways(seed: int) -> None:
+def test_deaths_and_returns_never_make_a_circle_and_end_in_shortest_routes(seed: int) -> None:
     world, chance = random_world(seed), Random(seed)
     world.rest()
     for _ in range(4):
@@ -129,7 +129,7 @@ def test_without_waiting_it_would(monkeypatch: pytest.MonkeyPatch) -> None:
     assert any(lose_a_spur(seed).loops for seed in range(20))
 
 
-def test_the_long_way_around_is_taken_soon_after_the_short_one_is_known_to_be_gone() -> None:
+def test_the_long_route_around_is_taken_soon_after_the_short_one_is_known_to_be_gone() -> None:
     for seed in range(10):
         world = ring(seed, 4)
         world.rest()
@@ -231,7 +231,7 @@ def test_a_mesh_that_is_not_bridged_is_not_advertised() -> None:
     assert table.advertisement(a, overlay_prefix(a)) is None
 
 
-def test_a_way_that_is_as_long_as_one_can_be_is_taken_but_not_offered_on() -> None:
+def test_a_route_that_is_as_long_as_one_can_be_is_taken_but_not_advertised_on() -> None:
     ids = [mesh(number) for number in range(MAX_HOPS + 4)]
     bridges = [Box(number, pair) for number, pair in enumerate(pairwise(ids))]
     world = World(1, bridges)

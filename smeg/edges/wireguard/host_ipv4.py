@@ -71,7 +71,7 @@ def mesh_interfaces() -> set[str]:
 
 
 def _connect(attachment: Attachment) -> None:
-    """Set the address, and the routes to the members and devices."""
+    """Set the address, and the routes to the members and static clients."""
     name, own, network = attachment.interface, attachment.address, attachment.network
     commands = []
     for address in _addresses(name):

@@ -26,7 +26,7 @@ _FAMILIES = (("ip", 4), ("ip6", 6))
 
 class HostOffer:
     """`manage`: other packet filters may be opened for what this host forwards. `forwards`: forwarding may be turned on
-    for devices without a daemon."""
+    for static clients."""
 
     def __init__(self, manage: bool, forwards: bool) -> None:
         self._manage = manage
@@ -110,7 +110,7 @@ def offer_filter(
         *(["meta nfproto ipv4 reject"] if not exits else ()),
     ]
     source = [
-        # Other members know only this host's own IPv4 address, not those of its devices.
+        # Other members know only this host's own IPv4 address, not those of its static clients.
         *(f"iifname {MESHES} oifname {MESHES} ip saddr {network} masquerade" for network in offered.devices),
         f"oifname {MESHES} accept",
         *_among("daddr", [*untranslated, *(each.network for each in shares if not each.translated)], "accept"),
@@ -154,7 +154,7 @@ def _set(networks: Iterable[Network], version: int) -> str:
 
 
 def _masquerade_members(meshes: Collection[Network], networks: Collection[IPv4Network]) -> Iterator[str]:
-    """Translates the IPv4 addresses of members and devices, and also that of this host in a mesh."""
+    """Translates the IPv4 addresses of members and static clients, and also that of this host in a mesh."""
     own = _set(meshes, 4)
     return _among("daddr", networks, f"ip saddr {own} masquerade") if own else iter(())
 
