@@ -54,11 +54,13 @@ class Mismatches:
 
 
 class AntiEntropy:
-    def __init__(self, states: MemberStates, probes: Probes, recipients: Recipients, updates: Dissemination) -> None:
+    def __init__(
+        self, states: MemberStates, probes: Probes, recipients: Recipients, dissemination: Dissemination
+    ) -> None:
         self._states = states
         self._probes = probes
         self._recipients = recipients
-        self._dissemination = updates
+        self._dissemination = dissemination
         self.root = EMPTY_ROOT
         """The digest of this node's replica."""
         self._root_changed_at = 0.0
@@ -100,7 +102,7 @@ class AntiEntropy:
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live watched members have the same replica, if that has changed."""
-        living = frozenset(key for key in self._probes.watched if key not in self._states.dead)
+        living = frozenset(key for key in self._probes.watched if key not in self._states.offline)
         agreeing = frozenset(key for key in living if self._has_same_root(key, now))
         report = (self.root, agreeing, living - agreeing)
         if report == self._reported:
@@ -111,5 +113,5 @@ class AntiEntropy:
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered line the next heartbeat may take a minute, so an older one counts.
-        is_current = self._root_changed_at < self._probes.watched[key].heard_at <= now or self._probes.is_metered(key)
+        is_current = self._root_changed_at < self._probes.watched[key].last_seen <= now or self._probes.is_metered(key)
         return is_current and key not in self._other_roots

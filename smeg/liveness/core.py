@@ -2,7 +2,7 @@
 
 - The refresh: `leader` decides when an epoch starts, and `epochs` spreads the answers. A member that misses three
   epochs in a row is pruned.
-- The failure detector: `own_beats` sends heartbeats, `probes` pings the members whose heartbeats are missing, and
+- The failure detector: `beat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing, and
   `failure_detector` declares a member dead when enough of its observers suspect it.
 
 Both write their results into `member_states`. `reports` passes these on to the other actors.
@@ -16,8 +16,9 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
+from smeg.liveness.anti_entropy import AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
+from smeg.liveness.beat_schedule import BeatSchedule
 from smeg.liveness.detection import Detection
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
@@ -26,7 +27,6 @@ from smeg.liveness.isolation import SILENT_AFTER, Isolation
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.own_beats import OwnBeats
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
@@ -34,8 +34,6 @@ from smeg.liveness.reports import Reports
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
-
-__all__ = ["EMPTY_ROOT", "Heartbeat"]
 
 UPDATE_EVERY = 0.05
 """seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
@@ -51,14 +49,14 @@ class Heartbeat:
         self._states = states = MemberStates(detection.restart_grace)
         self._refresh = refresh = Refresh(own, detection.interval)
         self._probes = probes = Probes(own, detection.suspect_after, states)
-        self._own_line = LocalHealth()
+        self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes)
         self._leadership = Leadership(own, refresh, states, isolation, recipients, random, detection.fast)
         self._epochs = Epochs(own, refresh, states, self._leadership, recipients, random)
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
-        self._beats = OwnBeats(recipients)
+        self._beats = BeatSchedule(recipients)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = Reports(mesh, states)
         self._inputs: tuple[object, ...] = ()
@@ -124,7 +122,7 @@ class Heartbeat:
                 self._isolation.add_contact(sender)
                 return [self._recipients.send(sender, pack(Word.PONG, []))]
             case Word.PONG:
-                self._own_line.pong_received(now)
+                self._local_health.pong_received(now)
                 self._detector.receive_pong(sender, now)
                 return [self._epochs.send_history(sender)] if self._isolation.add_contact(sender) else []
         raise RemoteError("malformed", f"{word.name} is not a message about liveness")
@@ -132,7 +130,7 @@ class Heartbeat:
     def _receive_beat(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
         self._refresh.check(beat.epoch)
         out = self._epochs.enter_if_new(beat.epoch, now)
-        if sender in self._states.dead:
+        if sender in self._states.offline:
             out += self._dissemination.ask_to_refute(sender, now)
         self._detector.receive_beat(sender, beat.stall, now)
         out += self._anti_entropy.compare(sender, beat, now)
@@ -206,7 +204,7 @@ class Heartbeat:
 
     def _is_cut_off(self, now: float) -> bool:
         """Whether the silence of others may be the fault of this peer's own line."""
-        return self._recipients.is_peer and not self._own_line.works(now)
+        return self._recipients.is_peer and not self._local_health.works(now)
 
     def _act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""

@@ -25,7 +25,7 @@ FLOOD_EVERY = 0.05
 RECENT_FOR = 2.0
 """seconds for which an update is also sent to new neighbours."""
 PARTITION_DEATHS = 8
-"""If more members than this are thought dead, the cause is probably a partition."""
+"""If more members than this are offline, the cause is probably a partition."""
 
 
 class Dissemination:
@@ -52,9 +52,9 @@ class Dissemination:
     def update(self, now: float) -> None:
         """The states of members have changed, perhaps by an answer to an epoch."""
         for member in list(self._recent):
-            if member not in self._states.dead and not self._damping.is_held(member):
+            if member not in self._states.offline and not self._damping.is_held(member):
                 self._note_alive(member, now)
-        if len(self._states.dead) > PARTITION_DEATHS:
+        if len(self._states.offline) > PARTITION_DEATHS:
             self._partition_until = now + 2 * self._refresh.interval
 
     def tick(self, schedule: Schedule) -> list[Message]:
@@ -138,7 +138,7 @@ class Dissemination:
             # This node's answer to a later epoch refutes the update.
             return [self._epochs.send_history(sender)] if self._recipients.may_correct(sender, now) else []
         epoch = max(self._refresh.epoch, update.epoch)
-        after_partition = len(self._states.dead) > PARTITION_DEATHS or now < self._partition_until
+        after_partition = len(self._states.offline) > PARTITION_DEATHS or now < self._partition_until
         if update.state is MemberState.DEAD and after_partition:
             # One epoch, which all members answer, costs less than a flood for each of them.
             return self._epochs.enter(epoch + 1, now)
@@ -146,10 +146,10 @@ class Dissemination:
         return []
 
     def ask_to_refute(self, member: NodeKey, now: float) -> list[Message]:
-        """A heartbeat has come from a member that is thought dead. Send it the report, and the newest epoch."""
+        """A heartbeat has come from a member that is offline. Send it the report, and the newest epoch."""
         if not self._recipients.may_correct(member, now):
             return []
-        report = self._states.deaths.get(member)
+        report = self._states.death_reports.get(member)
         return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
 
     # Sending.
@@ -183,7 +183,7 @@ class Dissemination:
 
     def repair(self, to: NodeKey) -> list[Message]:
         """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""
-        return [*self._send([to], list(self._states.deaths.values())), self._epochs.send_history(to)]
+        return [*self._send([to], list(self._states.death_reports.values())), self._epochs.send_history(to)]
 
     def _send(self, to: Sequence[NodeKey], updates: list[StateUpdate]) -> list[Message]:
         payloads = chunks(Word.STATE_UPDATES, (update.raw for update in updates))

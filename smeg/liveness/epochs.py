@@ -4,7 +4,7 @@
 2. It collects answers for a short time, and passes them on to two peers. Clients get them once, when most are in.
 3. If answers of live members are missing, it asks two peers for them.
 4. When the time for answers is over, it prunes the members that have missed three epochs in a row.
-5. Every two seconds a few nodes send each pruned peer the newest epoch, so that it can answer and come back.
+5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
 
 `refresh` stores and encodes the answers, and `leader` decides when an epoch starts. Times are monotonic seconds.
 """
@@ -24,9 +24,9 @@ from smeg.liveness.refresh import FAN_OUT, Refresh, read
 from smeg.schedule import Schedule
 
 RECONNECT_EVERY = 2.0
-"""seconds between two attempts to reach a pruned peer."""
+"""seconds between two attempts to reach an offline peer."""
 RECONNECTING_NODES = 8
-"""nodes that try to reach each pruned peer, on average. Otherwise thousands would dial a host that is switched off."""
+"""nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
 """The share of the time for answers after which clients get them."""
 FETCH_AFTER = 0.4
@@ -58,7 +58,7 @@ class Epochs:
         self._fetch_at: float | None = None
         self._announce_at: float | None = None
         self._reconnect_at: float | None = None
-        self._dead_bits_cache: tuple[object, int] = (None, 0)
+        self._offline_bits_cache: tuple[object, int] = (None, 0)
 
     def begin(self, now: float) -> None:
         self._announce_at = now + self._random.uniform(0, self._refresh.interval)
@@ -97,20 +97,20 @@ class Epochs:
         return [seen, *self._send(self._recipients.without_metered(self._recipients.for_news()), {epoch})]
 
     def _revive(self, epoch: int, bits: int) -> None:
-        """These members have answered an epoch. Some of them may be thought dead."""
-        for key in self._refresh.keys(bits & self._dead_bits()):
+        """These members have answered an epoch. Some of them may be offline."""
+        for key in self._refresh.keys(bits & self._offline_bits()):
             if self._states.answered(key, epoch):
                 # The answer may be old, and the member may not have had time to answer later epochs.
                 self._refresh.excuse(key)
                 # A partition may be ending, and everybody should learn that soon.
                 self._pass_on_to_all = True
 
-    def _dead_bits(self) -> int:
-        """The members that are thought dead, as bits by rank."""
+    def _offline_bits(self) -> int:
+        """The members that are offline, as bits by rank."""
         inputs = (self._states.version, self._refresh.ranks)
-        if self._dead_bits_cache[0] != inputs:
-            self._dead_bits_cache = (inputs, self._refresh.ranks.bits(self._states.dead))
-        return self._dead_bits_cache[1]
+        if self._offline_bits_cache[0] != inputs:
+            self._offline_bits_cache = (inputs, self._refresh.ranks.bits(self._states.offline))
+        return self._offline_bits_cache[1]
 
     # Time.
 
@@ -140,7 +140,7 @@ class Epochs:
             # This client reaches no peer, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
         for key in silent:
-            if key not in self._states.dead:
+            if key not in self._states.offline:
                 self._states.prune(key, epoch, now)
 
     # Sending.
@@ -166,7 +166,7 @@ class Epochs:
         # The leader is pruned for missing this one epoch, and some peers may ignore this node. So all of them are
         # asked.
         is_urgent = self._leadership.is_challenge_open()
-        if not is_urgent and not refresh.missing_twice() & ~self._dead_bits():
+        if not is_urgent and not refresh.missing_twice() & ~self._offline_bits():
             self._fetch_at = None
             return []
         again = now + FETCH_EVERY * refresh.grace
@@ -181,18 +181,18 @@ class Epochs:
         return self._send([self._random.choice(neighbours)], {self._refresh.epoch}) if neighbours else []
 
     def _reconnect(self, schedule: Schedule) -> list[Message]:
-        """Send a random pruned peer the newest epoch. When each half of a mesh has pruned the other, nothing else
+        """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
         would bring them together."""
-        dead, members = self._states.dead, self._recipients.members
-        if not dead:
+        offline, members = self._states.offline, self._recipients.members
+        if not offline:
             self._reconnect_at = None
         elif self._reconnect_at is None:
             self._reconnect_at = schedule.now + self._random.uniform(0, RECONNECT_EVERY)
         if not schedule.is_due(self._reconnect_at):
             return []
         self._reconnect_at = schedule.now + RECONNECT_EVERY
-        peers = [key for key in dead if members.rings.is_peer(key)]
-        if not peers or self._random.random() * (len(members) - len(dead)) >= RECONNECTING_NODES * len(peers):
+        peers = [key for key in offline if members.rings.is_peer(key)]
+        if not peers or self._random.random() * (len(members) - len(offline)) >= RECONNECTING_NODES * len(peers):
             return []
         return [self.send_history(self._random.choice(peers))]
 

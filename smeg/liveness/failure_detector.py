@@ -9,6 +9,8 @@ member. If its host is known to be up, two observers are enough to declare that 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from dataclasses import dataclass
 from math import inf
 
 from smeg import messages as m
@@ -19,7 +21,6 @@ from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.suspicions import Suspicion, Suspicions
 from smeg.schedule import Schedule
 from smeg.wire import Word, expect, pack
 
@@ -29,17 +30,55 @@ QUORUM = 4
 """of eight observers. Of fewer, half."""
 HOST_UP_FOR = 1.5
 """seconds for which an answer of a member's host shows that the host is up."""
+RESEND_EVERY = 1.0
+"""seconds after which this node sends its suspicion again, because it may have been lost."""
+SUSPICION_LIFETIME = 2.5
+"""seconds for which the suspicion of another observer counts."""
+
+
+@dataclass(frozen=True, slots=True)
+class Suspicion:
+    member: NodeKey
+    state: MemberState
+    """`DEAD` if the member has timed out, `DAEMON_DOWN` if its host is known to be up."""
+
+
+class Suspicions:
+    """Which observers suspect which members."""
+
+    def __init__(self) -> None:
+        self.own: dict[Suspicion, float] = {}
+        """This node's suspicions, and when to send each again."""
+        self._received: dict[Suspicion, dict[NodeKey, float]] = {}
+        """When each other observer last sent a suspicion."""
+
+    def add_own(self, suspicion: Suspicion, now: float) -> None:
+        self.own[suspicion] = now + RESEND_EVERY
+
+    def add_received(self, suspicion: Suspicion, observer: NodeKey, now: float) -> None:
+        self._received.setdefault(suspicion, {})[observer] = now
+
+    def to_resend(self, schedule: Schedule) -> list[Suspicion]:
+        return [suspicion for suspicion, at in self.own.items() if schedule.is_due(at)]
+
+    def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
+        """The other observers that have this suspicion."""
+        return {key for key, at in self._received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
+
+    def keep_only(self, counts: Callable[[Suspicion], bool]) -> None:
+        self.own = {suspicion: at for suspicion, at in self.own.items() if counts(suspicion)}
+        self._received = {suspicion: times for suspicion, times in self._received.items() if counts(suspicion)}
 
 
 class FailureDetector:
     def __init__(
-        self, own: NodeKey, states: MemberStates, probes: Probes, recipients: Recipients, updates: Dissemination
+        self, own: NodeKey, states: MemberStates, probes: Probes, recipients: Recipients, dissemination: Dissemination
     ) -> None:
         self._own = own
         self._states = states
         self._probes = probes
         self._recipients = recipients
-        self._dissemination = updates
+        self._dissemination = dissemination
         self._suspicions = Suspicions()
         self._watched_hosts: set[NodeKey] = set()
         """Members whose daemons went down while this node watched them. It goes on watching their hosts."""
@@ -81,7 +120,7 @@ class FailureDetector:
     def stalled(self, now: float) -> None:
         """This node has stalled, so all silences count from now on."""
         for member in self._probes.watched.values():
-            member.reset(max(member.heard_at, now))
+            member.reset(max(member.last_seen, now))
         self._suspicions = Suspicions()
 
     # This node's own evidence.
@@ -90,7 +129,7 @@ class FailureDetector:
         now = schedule.now
         out = self._ping(schedule)
         for key in self._probes.time_out(schedule, is_cut_off):
-            is_host_up = self._probes.watched[key].host_heard_at > now - HOST_UP_FOR
+            is_host_up = self._probes.watched[key].host_last_seen > now - HOST_UP_FOR
             out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
         for suspicion in self._suspicions.to_resend(schedule):
             out += self._suspect(suspicion, now)
@@ -168,11 +207,11 @@ class FailureDetector:
         return self._decide(member, now)
 
     def _observers(self, member: NodeKey) -> list[NodeKey]:
-        return self._recipients.members.rings.observers(member, self._states.dead)
+        return self._recipients.members.rings.observers(member, self._states.offline)
 
     def _recent_observers(self, member: NodeKey, now: float) -> list[NodeKey]:
         """The observers of a member before the recent deaths."""
-        return self._recipients.members.rings.observers(member, self._states.long_dead(now))
+        return self._recipients.members.rings.observers(member, self._states.long_offline(now))
 
     def _is_observer(self, key: NodeKey, member: NodeKey, now: float) -> bool:
         return key in self._observers(member) or key in self._recent_observers(member, now)
@@ -197,7 +236,7 @@ class FailureDetector:
         if not self._are_enough(suspecting, member):
             return False
         observers = self._recent_observers(member, now)
-        died = {key for key in observers if key in self._states.dead}
+        died = {key for key in observers if key in self._states.offline}
         return len(suspecting | died) >= min(QUORUM, (len(observers) + 1) // 2)
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:

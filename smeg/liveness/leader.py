@@ -69,7 +69,7 @@ class Leadership:
     def update(self, now: float) -> None:
         """The members or their states have changed."""
         self._end_calm(now)
-        leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.dead), None)
+        leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.offline), None)
         if leader != self.leader:
             self.leader, self._waiting_since, self._challenge = leader, now, None
         if leader != self._own:
@@ -134,7 +134,7 @@ class Leadership:
 
     def is_epoch_due(self, schedule: Schedule) -> bool:
         """Whether this node has to start an epoch now. Also prunes a leader that has failed its challenge."""
-        if self.leader in (None, self._own) or self.leader in self._states.dead:
+        if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):
             return False

@@ -1,14 +1,17 @@
 """Whether each member of a mesh is alive, daemon-down or pruned, as this node sees it.
 
-A member is thought dead for one of two reasons:
+- A *pruned* member gets no traffic.
+- A member is *down* if its daemon is down and its host is up. It keeps its tunnels, and is pruned after `restartGrace`.
+- A member that is pruned or down is *offline*. It gets no gossip.
+
+A member goes offline for one of two reasons:
 
 - A *state update* reports it `DEAD` or `DAEMON_DOWN`. Updates are flooded to the whole mesh, and the member itself can
   refute both with `ALIVE`. Of two updates about one member, the one with the higher incarnation wins, then the later
   epoch, then the worse state. So the result does not depend on the order in which they arrive.
 - It has missed three epochs of the refresh. Each node finds that out by itself, and does not tell others.
 
-An answer to a later epoch clears both. A member that is thought dead is *pruned*, which means that it gets no traffic.
-If only its daemon is down, it is pruned after `restartGrace`.
+An answer to a later epoch clears both.
 """
 
 from __future__ import annotations
@@ -87,16 +90,16 @@ class MemberStates:
     def __init__(self, restart_grace: float) -> None:
         self._restart_grace = restart_grace
         self._newest: dict[NodeKey, StateUpdate] = {}
-        self.deaths: dict[NodeKey, StateUpdate] = {}
+        self.death_reports: dict[NodeKey, StateUpdate] = {}
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self.digest = 0
-        """Equal on two nodes with the same `deaths`."""
+        """Equal on two nodes with the same `death_reports`."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
         """The members that the refresh has pruned."""
         self._down_until: dict[NodeKey, float] = {}
-        self._dead_since: dict[NodeKey, float] = {}
-        self.dead = self._dead_since.keys()
-        """The members that are pruned or daemon-down. They get no gossip. This is a view that follows every change."""
+        self._offline_since: dict[NodeKey, float] = {}
+        self.offline = self._offline_since.keys()
+        """A view that follows every change."""
         self.version = 0
         """Grows whenever a member changes its state."""
 
@@ -108,40 +111,40 @@ class MemberStates:
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
-        return interned(frozenset(self.dead - self._down_until.keys()))
+        return interned(frozenset(self.offline - self._down_until.keys()))
 
     def is_down(self, key: NodeKey) -> bool:
         return key in self._down_until
 
     def is_pruned(self, key: NodeKey) -> bool:
-        return key in self.dead and key not in self._down_until
+        return key in self.offline and key not in self._down_until
 
-    def long_dead(self, now: float) -> set[NodeKey]:
-        return {key for key, since in self._dead_since.items() if since < now - RECENT_DEATH}
+    def long_offline(self, now: float) -> set[NodeKey]:
+        return {key for key, since in self._offline_since.items() if since < now - RECENT_DEATH}
 
     def refutation_of(self, update: StateUpdate) -> StateUpdate | None:
         """The update by which a member has refuted this report of its death, if it has."""
-        known = self._newest.get(update.member)
-        if known is None or known.state is not MemberState.ALIVE or update.state is MemberState.ALIVE:
+        newest = self._newest.get(update.member)
+        if newest is None or newest.state is not MemberState.ALIVE or update.state is MemberState.ALIVE:
             return None
-        return known if update.incarnation < known.incarnation else None
+        return newest if update.incarnation < newest.incarnation else None
 
     def incarnation(self, key: NodeKey) -> int:
-        known = self._newest.get(key)
-        return known.incarnation if known is not None else 0
+        newest = self._newest.get(key)
+        return newest.incarnation if newest is not None else 0
 
     def is_duplicate(self, raw: bytes) -> bool:
         """Whether these bytes are the newest update about their member. A flood brings each about six times."""
-        known = self._newest.get(NodeKey(raw[:KEY_BYTES]))
-        return known is not None and known.raw == raw
+        newest = self._newest.get(NodeKey(raw[:KEY_BYTES]))
+        return newest is not None and newest.raw == raw
 
     def is_newer(self, update: StateUpdate) -> bool:
         """Whether an update wins against the newest one about its member, and has an acceptable incarnation."""
-        known = self._newest.get(update.member)
-        if known is None:
+        newest = self._newest.get(update.member)
+        if newest is None:
             return update.incarnation <= FIRST_INCARNATION
-        limit = min(known.incarnation + MAX_STEP, MAX_INCARNATION)
-        return update.precedence > known.precedence and update.incarnation <= limit
+        limit = min(newest.incarnation + MAX_STEP, MAX_INCARNATION)
+        return update.precedence > newest.precedence and update.incarnation <= limit
 
     def would_prune(self, update: StateUpdate) -> bool:
         return update.state is MemberState.DEAD or (update.state is MemberState.DAEMON_DOWN and not self._restart_grace)
@@ -159,7 +162,7 @@ class MemberStates:
         if outdated:
             self._clear_death(update.member)
             return False
-        before = self.deaths.get(update.member)
+        before = self.death_reports.get(update.member)
         self._record_death(update, now)
         return before is None or before.state is not update.state
 
@@ -167,14 +170,14 @@ class MemberStates:
         """A member has missed too many epochs, the last of them `epoch`."""
         self._pruned_in_epoch[key] = epoch
         self._down_until.pop(key, None)
-        self._dead_since.setdefault(key, now)
+        self._offline_since.setdefault(key, now)
         self.version += 1
 
     def answered(self, key: NodeKey, epoch: int) -> bool:
         """A member has answered an epoch. Returns whether that brings it back."""
-        if key not in self.dead or epoch <= self._pruned_in_epoch.get(key, -1):
+        if key not in self.offline or epoch <= self._pruned_in_epoch.get(key, -1):
             return False
-        if key in self.deaths and epoch <= self.deaths[key].last_epoch_alive:
+        if key in self.death_reports and epoch <= self.death_reports[key].last_epoch_alive:
             return False
         self._mark_alive(key)
         return True
@@ -192,17 +195,17 @@ class MemberStates:
 
     def _record_death(self, update: StateUpdate, now: float) -> None:
         key = update.member
-        before, was_dead, was_down = self.deaths.get(key), key in self.dead, self.is_down(key)
-        self.deaths[key] = update
+        before, was_offline, was_down = self.death_reports.get(key), key in self.offline, self.is_down(key)
+        self.death_reports[key] = update
         self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
         host_is_back = before is not None and before.state is MemberState.DEAD and key not in self._pruned_in_epoch
         if self.would_prune(update):
             self._down_until.pop(key, None)
-        elif not was_dead or host_is_back:
+        elif not was_offline or host_is_back:
             # A second report that the daemon is down does not start the grace period again.
             self._down_until[key] = now + self._restart_grace
-        self._dead_since.setdefault(key, now)
-        if not was_dead or was_down != self.is_down(key):
+        self._offline_since.setdefault(key, now)
+        if not was_offline or was_down != self.is_down(key):
             self.version += 1
 
     def _mark_alive(self, key: NodeKey) -> None:
@@ -211,9 +214,9 @@ class MemberStates:
 
     def _clear_death(self, key: NodeKey) -> None:
         """The member stays pruned if the refresh has pruned it."""
-        if key in self.deaths:
-            self.digest ^= self.deaths.pop(key).digest()
+        if key in self.death_reports:
+            self.digest ^= self.death_reports.pop(key).digest()
         was_down = self._down_until.pop(key, None) is not None
-        is_back = key not in self._pruned_in_epoch and self._dead_since.pop(key, None) is not None
+        is_back = key not in self._pruned_in_epoch and self._offline_since.pop(key, None) is not None
         if was_down or is_back:
             self.version += 1

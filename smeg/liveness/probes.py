@@ -39,7 +39,7 @@ class Probes:
         self.watched: dict[NodeKey, WatchedMember] = {}
         self.slack = Slack[NodeKey]()
         self._metered = NOBODY
-        self._dead_at_last_update: set[NodeKey] = set()
+        self._offline_at_last_update: set[NodeKey] = set()
         self._grace_until: dict[NodeKey, float] = {}
         self._grace_for_all_until = 0.0
 
@@ -55,15 +55,15 @@ class Probes:
 
     def update(self, members: Members, now: float) -> None:
         """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
-        self._metered, dead = members.metered, self._states.dead
-        self.grant_grace(self._dead_at_last_update - dead, now)
-        self._dead_at_last_update = set(dead)
+        self._metered, offline = members.metered, self._states.offline
+        self.grant_grace(self._offline_at_last_update - offline, now)
+        self._offline_at_last_update = set(offline)
         before, self.watched = self.watched, {}
-        for key in members.rings.subjects(self._own, dead):
+        for key in members.rings.subjects(self._own, offline):
             member, is_primary = before.get(key), self._is_primary_for(key, members)
             if member is None:
-                heard_at = max(now, self._grace_for_all_until, self._grace_until.get(key, now))
-                member = WatchedMember(heard_at, self._timeout(key), is_primary)
+                last_seen = max(now, self._grace_for_all_until, self._grace_until.get(key, now))
+                member = WatchedMember(last_seen, self._timeout(key), is_primary)
             else:
                 member.set_primary(is_primary, now)
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
@@ -73,7 +73,7 @@ class Probes:
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
         if members.with_release_1 or not members.rings.is_peer(self._own):
             return True
-        return self._own in members.rings.observers(key, self._states.dead)[:PRIMARY_OBSERVERS]
+        return self._own in members.rings.observers(key, self._states.offline)[:PRIMARY_OBSERVERS]
 
     def is_metered(self, key: NodeKey) -> bool:
         """Whether this node or the member is on a metered line, so that heartbeats between them are rare."""
@@ -94,12 +94,12 @@ class Probes:
 
     def host_answered(self, key: NodeKey, now: float) -> None:
         if key in self.watched:
-            self.watched[key].host_heard_at = now
+            self.watched[key].host_last_seen = now
 
     # Silence.
 
     def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
-        """Another observer has not heard this watched member for `silence` seconds."""
+        """Another observer has missed this watched member for `silence` seconds."""
         self.watched[key].expect_answer(silence, now)
         if sum(not member.is_primary and member.silent_since is not None for member in self.watched.values()) > 1:
             self._expect_answers_from_all(now)
@@ -135,13 +135,13 @@ class Probes:
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
     def witnesses(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
-        """If a pinged member is missed: the members that were heard last. Their answers show that this node's own line
+        """If a pinged member is missed: the members that were seen last. Their answers show that this node's own line
         works."""
         if not any(self.watched[key].is_missed(now) for key in pinged):
             return []
-        heard_at = {key: member.heard_at for key, member in self.watched.items() if member.heard_at <= now}
-        others = [key for key in heard_at if key not in pinged and not self.is_metered(key)]
-        return sorted(others, key=lambda key: heard_at[key])[-WITNESSES:]
+        last_seen = {key: member.last_seen for key, member in self.watched.items() if member.last_seen <= now}
+        others = [key for key in last_seen if key not in pinged and not self.is_metered(key)]
+        return sorted(others, key=lambda key: last_seen[key])[-WITNESSES:]
 
     def time_out(self, schedule: Schedule, is_cut_off: bool) -> list[NodeKey]:
         """Mark and return the members whose timeout is over. While this node may be cut off, it waits for witnesses."""

@@ -1,6 +1,6 @@
 """The members to which this node sends heartbeats, state updates and answers to epochs.
 
-All of them follow from the rings and from the members that are thought dead. `update` works them out again when either
+All of them follow from the rings and from the members that are offline. `update` works them out again when either
 has changed.
 """
 
@@ -57,13 +57,13 @@ class Recipients:
 
     def update(self, silent_peers: frozenset[NodeKey]) -> None:
         """`silent_peers`: on a client, those of its own peers that have timed out."""
-        rings, dead, own = self.members.rings, self._states.dead, self._own
-        self.own_clients = tuple(rings.clients_of(own, dead)) if self.is_peer else ()
+        rings, offline, own = self.members.rings, self._states.offline, self._own
+        self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
-        neighbours, observers = rings.neighbours(own, dead), rings.observers(own, dead)
+        neighbours, observers = rings.neighbours(own, offline), rings.observers(own, offline)
         if silent_peers:
             # The next peers may learn of the deaths before this client does, and then expect its heartbeats.
-            next_peers = rings.upstream(own, dead | silent_peers)
+            next_peers = rings.upstream(own, offline | silent_peers)
             neighbours = [key for key in neighbours if key not in silent_peers] + next_peers
             observers = [*observers, *next_peers]
         clients = self.without_metered(self.own_clients)

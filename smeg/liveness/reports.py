@@ -42,6 +42,6 @@ class Reports:
 
     def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""
-        heard_at = [member.heard_at for key, member in watched.items() if self._states.is_pruned(key)]
-        seconds = tuple(now - at for at in heard_at if at <= now)
+        last_seen = [member.last_seen for key, member in watched.items() if self._states.is_pruned(key)]
+        seconds = tuple(now - at for at in last_seen if at <= now)
         return [m.Detected(self._mesh, seconds)] if seconds else []

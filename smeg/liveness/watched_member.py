@@ -24,19 +24,19 @@ FIRST_PING_AHEAD = 0.25
 
 
 class WatchedMember:
-    __slots__ = ("heard_at", "host_heard_at", "is_primary", "ping_at", "silent_since", "timed_out", "timeout")
+    __slots__ = ("host_last_seen", "is_primary", "last_seen", "ping_at", "silent_since", "timed_out", "timeout")
 
-    def __init__(self, heard_at: float, timeout: float, is_primary: bool = True) -> None:
-        self.heard_at = heard_at
+    def __init__(self, last_seen: float, timeout: float, is_primary: bool = True) -> None:
+        self.last_seen = last_seen
         """In the future for a new member, until its grace period is over."""
         self.timeout = timeout
         self.is_primary = is_primary
         """Whether this node is a primary observer of the member."""
-        self.silent_since = heard_at if is_primary else None
+        self.silent_since = last_seen if is_primary else None
         """None while no heartbeat is expected."""
         self.ping_at = self._first_ping_at()
         self.timed_out = False
-        self.host_heard_at = -inf
+        self.host_last_seen = -inf
         """When its host last answered through the tunnel while its daemon was silent."""
 
     def set_timeout(self, timeout: float) -> None:
@@ -48,27 +48,27 @@ class WatchedMember:
         if is_primary and not self.is_primary:
             self.expect_answer(self.timeout, now)
             if self.silent_since is None:
-                self.silent_since = self.heard_at
+                self.silent_since = self.last_seen
         elif self.is_primary and not is_primary and now < self.ping_at:
             self.silent_since = None
         self.is_primary = is_primary
 
     def reset(self, now: float) -> None:
         """The member is alive now. Restart the timers."""
-        self.heard_at = now
+        self.last_seen = now
         self.silent_since = now if self.is_primary else None
         self.ping_at = self._first_ping_at()
         self.timed_out = False
 
     def expect_answer(self, silence: float, now: float) -> None:
-        """Start the timers, because another observer has not heard the member for `silence` seconds. The member gets
-        half of the timeout to answer, or more if this node has heard it since."""
-        if self.silent_since is None and self.heard_at <= now:
-            self.silent_since = max(self.heard_at - STAGGER, now - min(silence, MISSED_AFTER * self.timeout))
+        """Start the timers, because another observer has missed the member for `silence` seconds. The member gets
+        half of the timeout to answer, or more if this node has seen it since."""
+        if self.silent_since is None and self.last_seen <= now:
+            self.silent_since = max(self.last_seen - STAGGER, now - min(silence, MISSED_AFTER * self.timeout))
             self.ping_at = max(now, self._first_ping_at())
 
     def _first_ping_at(self) -> float:
-        return self.heard_at + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD
+        return self.last_seen + MISSED_AFTER * self.timeout - FIRST_PING_AHEAD
 
     def silence(self, now: float) -> float:
         """In seconds; 0 while no heartbeat is expected."""

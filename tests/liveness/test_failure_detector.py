@@ -11,9 +11,9 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
+from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import NEWCOMER_GRACE
-from smeg.liveness.suspicions import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.model.members import Members
 from smeg.wire import Word, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, HB, MESH, SLOW, Bench, OneCore, members

@@ -80,9 +80,9 @@ def test_updates_and_answers_in_any_order_and_number_give_one_result(news: list[
         one.learn(item)
     for item in data.draw(st.permutations(news * 2)):
         other.learn(item)
-    assert one.states.deaths == other.states.deaths
+    assert one.states.death_reports == other.states.death_reports
     assert one.states.digest == other.states.digest
-    assert one.states.dead == other.states.dead
+    assert one.states.offline == other.states.offline
     assert one.states.down == other.states.down
 
 
@@ -98,10 +98,10 @@ def test_the_digest_follows_the_deaths_and_the_version_grows_with_every_change(
         learner.learn(item)
         assert (states.version > before[0]) == ((states.pruned, states.down) != before[1:])
         marks = 0
-        for update in states.deaths.values():
+        for update in states.death_reports.values():
             marks ^= update.digest()
         assert states.digest == marks
-        assert set(states.dead) == states.pruned | states.down
+        assert set(states.offline) == states.pruned | states.down
 
 
 @given(
@@ -200,7 +200,7 @@ def test_a_death_is_recent_for_half_a_minute() -> None:
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 1, MemberState.DEAD), 0.0, outdated=False)
     states.merge(StateUpdate(OTHER, 0, 1, MemberState.DEAD), 10.0, outdated=False)
-    assert set(states.long_dead(RECENT_DEATH + 1.0)) == {ONE}
+    assert set(states.long_offline(RECENT_DEATH + 1.0)) == {ONE}
 
 
 def test_a_member_that_left_leaves_nothing_behind() -> None:
@@ -209,7 +209,7 @@ def test_a_member_that_left_leaves_nothing_behind() -> None:
         states.merge(StateUpdate(ONE, 1, 1, kind), 0.0, outdated=False)
     states.prune(ONE, 1, 0.0)
     states.forget(ONE)
-    assert (states.digest, len(states.dead), states.incarnation(ONE)) == (0, 0, 0)
+    assert (states.digest, len(states.offline), states.incarnation(ONE)) == (0, 0, 0)
 
 
 # Refutations.

@@ -20,7 +20,7 @@ STALL_REPORTED_FOR = 60.0
 """seconds."""
 
 
-class OwnBeats:
+class BeatSchedule:
     def __init__(self, recipients: Recipients) -> None:
         self._recipients = recipients
         self.next_at: float | None = None
