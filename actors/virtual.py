@@ -8,16 +8,17 @@ is about failures.
 from __future__ import annotations
 
 import gc
+import itertools
 import math
 from collections import deque
 from collections.abc import Callable
 from dataclasses import fields, is_dataclass
 from hashlib import blake2b
+from heapq import heappop, heappush
 from random import Random
 from typing import Any
 
 from actors.address import Address, Addressable
-from actors.calendar_queue import CalendarQueue
 from actors.runtime import INBOX_BOUND, URGENT
 from smeg.core import Message
 from smeg.messages import Tick
@@ -94,7 +95,7 @@ class VirtualInbox:
     def _set_timer(self, deadline: float) -> None:
         self._timer = deadline
         runtime = self._host.runtime
-        runtime._calendar.add(max(self._host.when(deadline), runtime.time), self._fire, deadline)
+        runtime.call(max(self._host.when(deadline), runtime.time), self._fire, deadline)
 
     def _fire(self, timer: float) -> None:
         if self._timer != timer:
@@ -241,7 +242,9 @@ class VirtualRuntime:
         self.delivered = 0
         self._random = Random(f"{seed}/order").random
         self._ready: list[VirtualInbox] = []
-        self._calendar = CalendarQueue()
+        self._events: list[tuple[float, int, Callable[[Any], None], Any]] = []
+        """A heap: the time, a number that grows with every event, a function, and its argument."""
+        self._event_numbers = itertools.count()
         self._trace = blake2b(digest_size=16)
 
     def host(self, name: str) -> VirtualHost:
@@ -249,12 +252,12 @@ class VirtualRuntime:
 
     def at(self, time: float, event: Callable[[], None]) -> None:
         """Call `event` at this virtual time. Events with the same time run in the order in which they were added."""
-        self._calendar.add(max(time, self.time), _call, event)
+        self.call(max(time, self.time), _call, event)
 
     def call(self, time: float, event: Callable[[Any], None], argument: Any) -> None:
         """Call `event(argument)` at this virtual time, which must not be in the past. Unlike `at`, this needs no
         closure."""
-        self._calendar.add(time, event, argument)
+        heappush(self._events, (time, next(self._event_numbers), event, argument))
 
     def run(self, until: float, stop: Callable[[], bool] | None = None) -> bool:
         """Run until the virtual time `until`, or until `stop()` is true between two instants. Returns whether it was
@@ -272,18 +275,17 @@ class VirtualRuntime:
                 gc.enable()
 
     def _run(self, until: float, stop: Callable[[], bool] | None) -> bool:
-        pop, ready = self._calendar.pop, self._ready
+        events, ready = self._events, self._ready
         rounds = 0
         while True:
             if ready:
                 self._drain()
             if stop is not None and stop():
                 return True
-            event = pop(until)
-            if event is None:
+            if not events or events[0][0] > until:
                 self.time = max(self.time, until)
                 return stop is not None and stop()
-            time, _, call, argument = event
+            time, _, call, argument = heappop(events)
             if time > self.time:
                 self.time = time
                 rounds = 0

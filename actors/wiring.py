@@ -223,8 +223,6 @@ class Directory:
         mesh = getattr(message, "mesh", "")
         if isinstance(message, m.Received):
             return [(BY_CHANNEL[message.channel], mesh)]
-        if isinstance(message, m.SaveMesh):
-            mesh = message.mesh.id
         return [(role, mesh if role in OF_A_MESH else "") for role in LISTENERS[type(message)]]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
