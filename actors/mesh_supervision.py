@@ -12,7 +12,7 @@ from math import inf
 
 from actors.address import ActorKind, Address
 from actors.factory import ActorFactory
-from actors.meshes import MeshEntry, Meshes
+from actors.meshes import MeshEntry, Meshes, MeshPhase
 from actors.supervision import DAY, Supervisor
 from actors.wiring import OF_A_MESH, Directory, Slot
 from smeg import messages as m
@@ -52,18 +52,19 @@ class MeshSupervision:
         """Start the actors of a mesh. The caller has to publish the new directory."""
         entry.has_cleaner = False
         for role in OF_A_MESH:
-            self._supervisor.start(
-                (role, entry.stored.id), self._factory.make_mesh_actor(role, entry, self._meshes.values())
-            )
+            self._start_actor(role, entry)
         # The actors have the documents now, and a large mesh has many. They are read again for the next start.
         entry.stored = replace(entry.stored, documents=())
         # Tell Control before the new actors begin, because they may soon send it messages about this mesh.
         self._supervisor.tell([(ActorKind.CONTROL, "")], entry.announcement())
 
+    def _start_actor(self, role: ActorKind, entry: MeshEntry) -> Address:
+        return self._supervisor.start(self._factory.make_mesh_actor(role, entry, self._meshes.values()))
+
     def started(self, started: m.MeshStarted) -> Iterable[Message]:
         """The actors of the mesh report that it works."""
-        entry = self._meshes.get(started.mesh)
-        if entry is None or entry.stopping or entry.started:
+        entry = self._meshes.in_phase(started.mesh, MeshPhase.RUNNING, MeshPhase.RESTARTING)
+        if entry is None or entry.started:
             return []
         entry.started = True
         if entry.origin is not Origin.RESUMED:
@@ -75,37 +76,35 @@ class MeshSupervision:
 
     # Failure.
 
-    def failed(self, slot: Slot, problem: Problem, wait: float, now: float) -> Iterable[Message]:
+    def failed(self, mesh: str, problem: Problem, wait: float, now: float) -> Iterable[Message]:
         """An actor of the mesh has failed. Start all actors of the mesh again after `wait` seconds."""
-        mesh = slot[1]
-        entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping or entry.restarting:
+        entry = self._meshes.in_phase(mesh, MeshPhase.RUNNING)
+        if entry is None:
             return [self._supervisor.report()]
         if not entry.started and entry.origin is not Origin.RESUMED:
             return self.stop(mesh, problem, now)
-        others = [other for other in self._slots(mesh) if other != slot]
-        return self._replace(entry, others, wait, now)
+        return self._replace(entry, wait, now)
 
     def restart(self, mesh: str, now: float) -> Iterable[Message]:
         """Start all actors of the mesh again, with what is on disk now."""
-        entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping or entry.restarting or self._supervisor.is_shutting_down:
+        entry = self._meshes.in_phase(mesh, MeshPhase.RUNNING)
+        if entry is None or self._supervisor.is_shutting_down:
             return []
         self._supervisor.tell([(ActorKind.HEARTBEAT, mesh)], m.Restarting())
-        return self._replace(entry, self._slots(mesh), 0.0, now)
+        return self._replace(entry, 0.0, now)
 
-    def _replace(self, entry: MeshEntry, slots: list[Slot], wait: float, now: float) -> Iterable[Message]:
-        """End the actors in these slots, and start the whole mesh again from disk after `wait` seconds."""
-        entry.restarting = True
+    def _replace(self, entry: MeshEntry, wait: float, now: float) -> Iterable[Message]:
+        """End the actors of the mesh, and start them again from disk after `wait` seconds."""
+        entry.phase = MeshPhase.RESTARTING
         mesh = entry.stored.id
         lost = [*entry.answer(None, entry.interrupted), *entry.interrupt()]
-        stopped = self._supervisor.stop(slots, now, lambda at: self._load_at(at + wait, mesh))
+        stopped = self._supervisor.stop(self._slots(mesh), now, lambda at: self._load_at(at + wait, mesh))
         return [entry.announcement(), *lost, *stopped, *self._publish()]
 
     def device_failed(self, mesh: str, actor_id: int) -> None:
         """A device actor has failed. If something waits for its end, it now also waits for a new actor that removes the
         interface."""
-        is_ending = self._supervisor.is_shutting_down or self._meshes[mesh].stopping
+        is_ending = self._supervisor.is_shutting_down or self._meshes[mesh].phase is MeshPhase.STOPPING
         groups = self._supervisor.awaiting(actor_id)
         if is_ending and groups and (cleaner := self.start_cleaner(mesh)) is not None:
             for group in groups:
@@ -137,29 +136,26 @@ class MeshSupervision:
         entry = self._awaiting_restart(stored.id)
         if entry is None:
             return []
-        entry.stored, entry.origin, entry.restarting, entry.store_request = stored, Origin.RESUMED, False, None
+        entry.stored, entry.origin, entry.phase, entry.store_request = stored, Origin.RESUMED, MeshPhase.RUNNING, None
         self.start(entry)
         return self._publish()
 
     def _awaiting_restart(self, mesh: str) -> MeshEntry | None:
         """The mesh, if its actors still have to be started again."""
-        entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping or not entry.restarting or self._supervisor.is_shutting_down:
-            return None
-        return entry
+        return None if self._supervisor.is_shutting_down else self._meshes.in_phase(mesh, MeshPhase.RESTARTING)
 
     # Ending.
 
     def stop(self, mesh: str, problem: Problem | None, now: float) -> Iterable[Message]:
         """End the mesh on this node: remove its interface, stop its actors, and delete it from the disk."""
-        entry = self._meshes.get(mesh)
-        if entry is None or entry.stopping:
+        entry = self._meshes.in_phase(mesh, MeshPhase.RUNNING, MeshPhase.RESTARTING)
+        if entry is None:
             return []
         before = self._supervisor.why_ended(mesh)
         if problem is not None and before is not None and entry.tickets:
             # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
             problem = replace(problem, message=f"{before.message}; {problem.message}")
-        entry.stopping, entry.problem = True, problem
+        entry.phase, entry.problem = MeshPhase.STOPPING, problem
         if problem is not None and not entry.tickets:
             entry.ended = Ended(mesh, problem, self._wall())
             self.show_ended(entry.ended, now)
@@ -170,7 +166,7 @@ class MeshSupervision:
     def show_ended(self, ended: Ended, now: float) -> None:
         """Let `status` show why a mesh has ended on this node."""
         left = ended.at + WEEK - self._wall()
-        others = any(not entry.stopping for entry in self._meshes.values())
+        others = any(entry.phase is not MeshPhase.STOPPING for entry in self._meshes.values())
         if left > 0 or not others:
             self._supervisor.add_problem(ended.problem, now + left if others else inf, ended.mesh)
 
@@ -181,9 +177,7 @@ class MeshSupervision:
         if entry is None or entry.has_cleaner or self._supervisor.addresses([slot]):
             return None
         entry.has_cleaner = True
-        address = self._supervisor.start(
-            slot, self._factory.make_mesh_actor(ActorKind.DEVICE, entry, self._meshes.values())
-        )
+        address = self._start_actor(ActorKind.DEVICE, entry)
         address.tell(Directory(0, {}))
         return address
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from enum import Enum, auto
 from ipaddress import IPv4Network
 
 from actors.runtime import Runtime
@@ -17,7 +18,7 @@ from smeg.core import Message
 from smeg.device.interface_names import interface_name
 from smeg.dns_labels import spelt
 from smeg.documents.keys import new_secret
-from smeg.documents.tokens import Token, read_token
+from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.local import authority
 from smeg.local.settings import Keys, Origin
@@ -27,6 +28,13 @@ from smeg.model.stored import Ended, StoredMesh
 
 MAX_MESHES = 64
 MAX_TICKETS = 256
+
+
+class MeshPhase(Enum):
+    RUNNING = auto()
+    RESTARTING = auto()
+    """Its actors were ended and are not started again yet."""
+    STOPPING = auto()
 
 
 @dataclass(slots=True)
@@ -41,10 +49,9 @@ class MeshEntry:
     forwarded: deque[int] = field(default_factory=lambda: deque(maxlen=MAX_TICKETS))
     """Requests that were passed on to the mesh. If its actors fail, they are answered here. A second answer does no
     harm."""
+    phase: MeshPhase = MeshPhase.RUNNING
     started: bool = False
-    stopping: bool = False
-    restarting: bool = False
-    """Whether its actors were ended and are not started again yet."""
+    """Whether its actors have ever reported that it works."""
     has_cleaner: bool = False
     """Whether a device actor that failed was replaced by one that only removes the interface."""
     store_request: m.LoadMesh | m.ForgetMesh | None = None
@@ -57,8 +64,9 @@ class MeshEntry:
 
     def announcement(self) -> m.MeshKnown:
         """The state of the mesh, for the actors that display it."""
+        restarting = self.phase is MeshPhase.RESTARTING
         joining = "joining" if self.origin is Origin.JOINED else "starting"
-        return m.MeshKnown(self.stored.id, self.stored.name, "restarting" if self.restarting else joining)
+        return m.MeshKnown(self.stored.id, self.stored.name, "restarting" if restarting else joining)
 
     def answer(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
         """Answer all requests that wait for the mesh."""
@@ -91,12 +99,18 @@ class Meshes(dict[str, MeshEntry]):
         super().__init__()
         self._runtime = runtime
 
+    def in_phase(self, mesh: str, *phases: MeshPhase) -> MeshEntry | None:
+        """The mesh with this id, if it is in one of these phases."""
+        entry = self.get(mesh)
+        return entry if entry is not None and entry.phase in phases else None
+
     def resume(self, stored: Iterable[StoredMesh]) -> None:
         """Add the meshes that were on disk."""
         self.update((mesh.id, MeshEntry(mesh, Origin.RESUMED)) for mesh in stored)
 
     def create(self, name: str, keys: Keys, ticket: int, routed: Collection[IPv4Network]) -> MeshEntry:
-        """Create a mesh, for a request. `routed` are the IPv4 networks that this host knows. Raises `LocalError`."""
+        """Create a mesh, for a request. `routed`: the IPv4 networks that this host reaches. Raises
+        `LocalError`."""
         self._check_room()
         name = spelt(name)
         if any(entry.stored.name == name for entry in self.values()):
@@ -107,23 +121,10 @@ class Meshes(dict[str, MeshEntry]):
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
         return self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
 
-    def joined(self, text: str) -> str:
-        """The id of the token's mesh if this node is a member of it, else an empty string. Raises `LocalError`."""
-        entry = self.get(read_token(text).mesh)
-        return entry.stored.id if entry is not None and entry.started and not entry.stopping else ""
-
-    def leaving(self, text: str) -> bool:
-        """Whether this node is still leaving the token's mesh. Raises `LocalError`."""
-        entry = self.get(read_token(text).mesh)
-        return entry is not None and entry.stopping
-
-    def join(self, text: str, ticket: int, given_at: str = "") -> MeshEntry:
-        """Add the mesh of a token, for a request. `given_at`: where the token was fetched, if a short code led to it.
-        Raises `LocalError`."""
-        token = read_token(text, given_at)
+    def join(self, token: Token, ticket: int) -> MeshEntry:
+        """Add the mesh of a token, for a request. Raises `LocalError`."""
         self._check_room()
-        entry = self.get(token.mesh)
-        if entry is not None:
+        if token.mesh in self:
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
@@ -135,9 +136,9 @@ class Meshes(dict[str, MeshEntry]):
         names = {mesh: entry.stored.name for mesh, entry in self.items()}
         entry = find_mesh(names, text, self)
         name = entry.stored.name
-        if not entry.started or entry.stopping:
+        if not entry.started or entry.phase is MeshPhase.STOPPING:
             raise LocalError("mesh-not-ready", f"{name} is starting or stopping", "try again soon")
-        if entry.restarting:
+        if entry.phase is MeshPhase.RESTARTING:
             raise LocalError("mesh-not-ready", f"{name} is being restarted", "try again soon")
         return entry
 

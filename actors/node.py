@@ -15,21 +15,21 @@ from actors.base import Actor
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.mesh_supervision import MeshSupervision
-from actors.meshes import MeshEntry, Meshes
+from actors.meshes import MeshEntry, Meshes, MeshPhase
 from actors.reloading import SWITCHES, Reloading
 from actors.runtime import Runtime
-from actors.stop_order import STAGES
+from actors.stop_order import stop_in_stages
 from actors.supervision import DAY, Supervisor
-from actors.wiring import Slot
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, Problem
 from smeg.local.admins import COMMANDS as ADMIN_COMMANDS
 from smeg.local.ipv4_setting import COMMAND as SET_IPV4
-from smeg.local.leaving import COMMAND as PARTING
+from smeg.local.leaving import COMMAND as LEAVE_COMMAND
 from smeg.local.mesh_rules import COMMANDS as RULES_COMMANDS
 from smeg.local.own_role import TEST
-from smeg.local.profile_commands import COMMANDS as CARD_COMMANDS
+from smeg.local.profile_commands import COMMANDS as PROFILE_COMMANDS
 from smeg.local.root_key import COMMANDS as ROOT_COMMANDS
 from smeg.local.settings import Keys
 from smeg.membership.core import HISTORY
@@ -50,8 +50,6 @@ OPTIONAL = (
     ActorKind.EXIT,
     ActorKind.RULES,
 )
-TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
-"""Actors that get no `Release` if the tunnels stay for the next daemon."""
 
 ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 """The actor that answers a command about a mesh, where it is not `Mesh`."""
@@ -65,10 +63,10 @@ MESH_COMMANDS = frozenset(
         "list-tokens",
         "cancel-token",
         *ANSWERED_BY,
-        PARTING,
+        LEAVE_COMMAND,
         TEST,
         SET_IPV4,
-        *CARD_COMMANDS,
+        *PROFILE_COMMANDS,
         *STATIC_COMMANDS,
         *ADMIN_COMMANDS,
         *ROOT_COMMANDS,
@@ -124,7 +122,7 @@ class Node(Actor):
         self.address.tell(self._supervisor.directory())
 
     def _start_daemon_actor(self, role: ActorKind) -> None:
-        self._supervisor.start((role, ""), self._factory.make_daemon_actor(role))
+        self._supervisor.start(self._factory.make_daemon_actor(role))
 
     def _publish(self) -> Iterable[Message]:
         """Send a new directory to all actors. Returns the report for `status`."""
@@ -249,13 +247,6 @@ class Node(Actor):
         early, self._early_requests = self._early_requests, []
         return [*self._publish(), *(reply for request in early for reply in self._request(request, self.runtime.now()))]
 
-    def _check_may_create(self) -> None:
-        if self._factory.environment.settings.role in ("client", "metered"):
-            hint = "create the mesh on a peer, then join it from this node"
-            raise LocalError(
-                "client-founds", "this node is a client, so others could not connect to it to join its mesh", hint
-            )
-
     # Requests.
 
     def _request(self, request: m.Request, now: float) -> Iterable[Message]:
@@ -269,21 +260,9 @@ class Node(Actor):
                 return []
             match request.command:
                 case "new-mesh":
-                    self._check_may_create()
-                    name = str(request.arguments.get("name", ""))
-                    return self._begin_mesh(
-                        self._meshes.create(name, keys, request.ticket, self._factory.environment.routed())
-                    )
+                    return self._create_mesh(request, keys)
                 case "join-mesh":
-                    token = str(request.arguments.get("token", ""))
-                    if mesh := self._meshes.joined(token):
-                        return self._forward_to_mesh(replace(request, arguments={**request.arguments, "mesh": mesh}))
-                    if self._meshes.leaving(token):
-                        self._rejoin_requests.append(request)
-                        return []
-                    return self._begin_mesh(
-                        self._meshes.join(token, request.ticket, str(request.arguments.get("given_at", "")))
-                    )
+                    return self._join_mesh(request)
                 case "reload":
                     return self._reloading.reload(request.ticket, now)
                 case command if command in SWITCHES:
@@ -305,6 +284,26 @@ class Node(Actor):
     def _known_meshes(self, meshes: object) -> tuple[str, ...]:
         """The ids in this list that belong to meshes of this node."""
         return tuple(mesh for mesh in meshes if mesh in self._meshes) if isinstance(meshes, list) else ()
+
+    def _create_mesh(self, request: m.Request, keys: Keys) -> Iterable[Message]:
+        if self._factory.environment.settings.role in ("client", "metered"):
+            hint = "create the mesh on a peer, then join it from this node"
+            raise LocalError(
+                "client-founds", "this node is a client, so others could not connect to it to join its mesh", hint
+            )
+        name = str(request.arguments.get("name", ""))
+        return self._begin_mesh(self._meshes.create(name, keys, request.ticket, self._factory.environment.routed()))
+
+    def _join_mesh(self, request: m.Request) -> Iterable[Message]:
+        arguments = request.arguments
+        token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
+        entry = self._meshes.get(token.mesh)
+        if entry is not None and entry.phase is MeshPhase.STOPPING:
+            self._rejoin_requests.append(request)
+            return []
+        if entry is not None and entry.started:
+            return self._forward_to_mesh(replace(request, arguments={**arguments, "mesh": token.mesh}))
+        return self._begin_mesh(self._meshes.join(token, request.ticket))
 
     def _begin_mesh(self, entry: MeshEntry) -> Iterable[Message]:
         self._mesh_supervision.start(entry)
@@ -339,7 +338,7 @@ class Node(Actor):
         if self._supervisor.is_shutting_down:
             return out
         if mesh:
-            return [*out, *self._mesh_supervision.failed(slot, message.problem, wait, now)]
+            return [*out, *self._mesh_supervision.failed(mesh, message.problem, wait, now)]
         if not self._is_ready:
             # The daemon has never worked, so another attempt would only hide the problem from the user.
             return [*out, *self._shut_down(message.problem, now)]
@@ -362,25 +361,12 @@ class Node(Actor):
     def _shut_down(self, problem: Problem | None, now: float, stays: m.Stays = m.Stays.NOTHING) -> Iterable[Message]:
         if self._supervisor.is_shutting_down:
             return []
-        self._supervisor.begin_shutdown()
-        return self._stop_stage(0, problem, now, stays)
 
-    def _stop_stage(self, number: int, problem: Problem | None, now: float, stays: m.Stays) -> Iterable[Message]:
-        if number == len(STAGES):
+        def finish(_: float) -> Iterable[Message]:
             if stays is m.Stays.TUNNELS and self._meshes:
                 self._factory.environment.remove_later()
             self._finished(problem)
             self.address.tell(m.Stop())
             return []
-        roles, timeout = STAGES[number]
-        # Whether the actors of this stage remove what they hold outside the process.
-        releases = stays is m.Stays.NOTHING or (stays is m.Stays.TUNNELS and TUNNELS.isdisjoint(roles))
-        if releases and ActorKind.DEVICE in roles:
-            for mesh in self._meshes:
-                self._mesh_supervision.start_cleaner(mesh)
-        slots: list[Slot] = [(role, mesh) for role in roles for mesh in ("", *self._meshes)]
-        if releases:
-            self._supervisor.tell(slots, m.Release())
-        if stays is not m.Stays.NOTHING:
-            self._supervisor.tell([slot for slot in slots if slot[0] is ActorKind.HEARTBEAT], m.Restarting())
-        return self._supervisor.stop(slots, now, lambda at: self._stop_stage(number + 1, problem, at, stays), timeout)
+
+        return stop_in_stages(self._supervisor, self._meshes, self._mesh_supervision, stays, now, finish)

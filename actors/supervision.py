@@ -29,7 +29,9 @@ Callback = Callable[[float], Iterable[Message]]
 
 
 @dataclass(slots=True)
-class Entry:
+class Child:
+    """The actor in one slot, and the failures of the actors that were there before it."""
+
     backoff: Backoff
     address: Address | None = None
     state: str = "running"
@@ -39,7 +41,7 @@ class Entry:
 
 
 @dataclass(slots=True, eq=False)
-class Later:
+class PendingCall:
     """A callback that runs at its deadline, or earlier when the last of these actors has ended."""
 
     actor_ids: set[int]
@@ -51,8 +53,8 @@ class Supervisor:
     def __init__(self, runtime: Runtime, node: Address) -> None:
         self._runtime = runtime
         self._node = node
-        self._children: dict[Slot, Entry] = {}
-        self._pending: list[Later] = []
+        self._children: dict[Slot, Child] = {}
+        self._pending: list[PendingCall] = []
         self._last_id = 0
         self._version = 0
         self._problems: dict[tuple[Problem, str], float] = {}
@@ -61,12 +63,13 @@ class Supervisor:
 
     # Starting.
 
-    def start(self, slot: Slot, actor: Actor) -> Address:
+    def start(self, actor: Actor) -> Address:
         """The other actors learn of the new one from the next directory."""
+        slot = (actor.role, actor.mesh)
         self._last_id += 1
         actor.supervisor, actor.address.actor_id = self._node, self._last_id
         address = self._runtime.start(actor)
-        child = self._children.setdefault(slot, Entry(Backoff(self._runtime.random(f"backoff {slot}"))))
+        child = self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
         child.address, child.state = address, "running"
         return address
 
@@ -101,11 +104,11 @@ class Supervisor:
             return list(then(now))
         for address in addresses:
             address.tell(m.Stop())
-        self._pending.append(Later({address.actor_id for address in addresses}, now + timeout, then))
+        self._pending.append(PendingCall({address.actor_id for address in addresses}, now + timeout, then))
         return []
 
     def call_at(self, time: float, callback: Callback) -> None:
-        self._pending.append(Later(set(), time, callback))
+        self._pending.append(PendingCall(set(), time, callback))
 
     def awaiting(self, actor_id: int) -> list[set[int]]:
         """The groups of actors that are being stopped together with this one. The caller may add to them."""
@@ -137,7 +140,7 @@ class Supervisor:
         if (slot := self.slot_of(actor_id)) is not None:
             self._children[slot].address = None
 
-    def _run(self, due: list[Later], now: float) -> list[Message]:
+    def _run(self, due: list[PendingCall], now: float) -> list[Message]:
         self._pending = [pending for pending in self._pending if pending not in due]
         out: list[Message] = []
         for pending in due:
@@ -150,7 +153,7 @@ class Supervisor:
     def tick(self, schedule: Schedule) -> list[Message]:
         """Run the callbacks that are due, and let problems and errors expire."""
         out = self._run([pending for pending in self._pending if schedule.is_due(pending.deadline)], schedule.now)
-        expired = [key for key, until in self._problems.items() if until < inf and schedule.is_due(until)]
+        expired = [key for key, until in self._problems.items() if schedule.is_due(until)]
         for key in expired:
             del self._problems[key]
         recovered = [child for child in self._children.values() if child.last_error and child.state == "running"]
