@@ -50,22 +50,22 @@ class Beats:
         for curve, beats, answer in self._datagrams.receive():
             transport.mark_used(curve, now)
             meshes = {name_of(mesh): mesh for mesh, _ in self._switchboard.members_with(curve)}
-            known = [(meshes[name], beat) for name, beat in beats if name in meshes]
-            found += [self._switchboard.receive(curve, mesh, HEARTBEAT.value, beat) for mesh, beat in known]
-            if answer is not None and known:
-                transport.send(curve, known[0][0], HEARTBEAT.value, answer)
+            in_meshes = [(meshes[name], beat) for name, beat in beats if name in meshes]
+            found += [self._switchboard.receive(curve, mesh, HEARTBEAT.value, beat) for mesh, beat in in_meshes]
+            if answer is not None and in_meshes:
+                transport.send(curve, in_meshes[0][0], HEARTBEAT.value, answer)
         return found
 
     def send(
-        self, line: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
+        self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float
     ) -> bool:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
         if message.payload[:1] != Word.BEAT.value:
             return False
-        endpoints = partial(resolve, line.endpoints, now)
-        if not self._datagrams.send(line.curve, message.mesh, message.payload, endpoints, now):
+        endpoints = partial(resolve, target.endpoints, now)
+        if not self._datagrams.send(target.curve, message.mesh, message.payload, endpoints, now):
             return False
-        transport.mark_used(line.curve, now)
+        transport.mark_used(target.curve, now)
         return True
 
     def disconnected(self, curve: bytes) -> None:

@@ -7,6 +7,7 @@ there is a message for it. A watched node is also dialled when its connection en
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
 from random import Random
@@ -14,7 +15,6 @@ from random import Random
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.beats import Beats
-from actors.counted_gossip import CountedGossip
 from actors.outbox import Outbox
 from actors.own_addresses import OwnAddresses
 from actors.runtime import Runtime
@@ -22,35 +22,33 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
-from smeg.edges.gossip.datagrams import Datagrams
+from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.edges.gossip.dial_back import DialBacks
 from smeg.edges.gossip.events import (
-    AcceptPaused,
-    AcceptResumed,
     AddressReported,
     ClosedIdle,
     Connected,
     ConnectFailed,
-    ConnectRefused,
     Disconnected,
     Event,
     InboundClosed,
     InboundOpened,
     Reason,
-    SilentFlood,
-    SilentFloodOver,
     TcpConnected,
 )
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.transport import SILENT_FLOOD, Transport
+from smeg.edges.gossip.transport import Transport
 from smeg.edges.system.resolver import Resolver
-from smeg.errors import LocalError, Problem, RemoteError
+from smeg.errors import LocalError, RemoteError
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
 from smeg.membership.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.moved import departed
+from smeg.schedule import Schedule, act_until_settled
 
+COUNT_EVERY = 2.0
+"""seconds between two reports of the counters."""
 MEASURE_EVERY = 10.0
 """seconds between two measurements of the round-trip times of all connections. They can be longer for a while, when a
 connection is busy."""
@@ -61,8 +59,9 @@ BATCHES = 8
 LIMITS = Limits()
 CLIENT_LIMITS = replace(LIMITS, keepalive=1.0, unacknowledged=2.0)
 """The limits of a client. If its NAT has silently forgotten the connections, the kernel notices within 2 s. The client
-then dials again before any member accuses it."""
+then dials again before any member suspects it."""
 OUTCOMES = {
+    Reason.REFUSED: Outcome.REFUSED,
     Reason.UNREACHABLE: Outcome.SILENT,
     Reason.CLOSED: Outcome.ACCEPTED,
     Reason.NO_HANDSHAKE: Outcome.ACCEPTED,
@@ -100,17 +99,15 @@ class GossipActor(Actor):
         self._outbox: Outbox | None = None
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
-        self._datagrams = Datagrams(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
+        self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
         self._reached_hosts: dict[str, m.LinksMade] = {}
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
-        self._accept_problems: set[str] = set()
-        """The codes of the problems that keep connections from being accepted."""
         self._listen_problem = ""
         """The code of the problem that keeps it from listening at the configured address. Empty if there is none."""
         self._unknown_senders = 0
-        self._measure_at = 0.0
-        self._counted = CountedGossip()
+        self._count_at = self._measure_at = 0.0
+        self._deadline: float | None = None
         self._beats = Beats(self._switchboard)
 
     @property
@@ -127,9 +124,9 @@ class GossipActor(Actor):
         transport = Transport(self._keys.curve, address, port, self._limits, self._random)
         self._outbox = Outbox(transport, self._switchboard, self._resolver, self._beats)
         self._resolver.listen(lambda: self.address.tell(m.Resolved()))
-        others = self._datagrams.descriptor, self._beats.descriptor, *self._addresses.descriptors
+        others = self._tunnels.descriptor, self._beats.descriptor, *self._addresses.descriptors
         self.address.watch((transport.descriptor(), *others))
-        self._counted.begin(now)
+        self._count_at = now + COUNT_EVERY
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -138,7 +135,7 @@ class GossipActor(Actor):
                 return self._beats.read(self.transport, now)
             case m.Readable():
                 self._addresses.check_kernel(now)
-                self._datagrams.collect(now)
+                self._tunnels.collect(now)
                 return self._read(now)
             case m.Spread():
                 self.outbox.spread(message, now)
@@ -167,39 +164,32 @@ class GossipActor(Actor):
                 self._watched.mesh_stopped(mesh)
                 self._lines.mesh_stopped(mesh)
                 self.transport.admit(self._switchboard.curves)
-                self._datagrams.stop(mesh)
+                self._tunnels.stop(mesh)
                 self._reached_hosts.pop(mesh, None)
             case m.DeviceReady():
-                self._datagrams.listens(message.mesh, message.listen_port)
+                self._tunnels.set_port(message.mesh, message.listen_port)
             case m.PathsChanged():
-                self._datagrams.begin(message.mesh, message.by_tcp, now)
+                self._tunnels.set_members(message.mesh, message.by_tcp, now)
             case m.Resolved():
                 self.outbox.name_resolved(now)
             case m.Tick():
-                return self._tick(now)
+                # A busy actor's inbox may not be empty for long, and timeouts must not wait for that.
+                return [*self._read(now), *self.settle(now)]
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        return [*self._datagrams.changes(now), *self._lines.changes(), *self._report_counters(now)]
+        out, self._deadline = act_until_settled(self._act, now)
+        return out
 
     def next_deadline(self) -> float | None:
-        if self.transport.pending():
-            return 0.0
-        parts = self.transport, self.outbox.held, self._watched, self._datagrams
-        deadlines = [part.next_deadline() for part in parts]
-        deadlines += (
-            self._counted.wake_at,
-            self._addresses.refresh_at,
-            self._dial_backs.next_deadline(self.runtime.now()),
-        )
-        return min(at for at in deadlines if at is not None)
+        return 0.0 if self.transport.pending() else self._deadline
 
     def close(self) -> None:
         self.address.watch(())
         self._addresses.close()
         self._resolver.close()
         self._dial_backs.close()
-        self._datagrams.close()
+        self._tunnels.close()
         self._beats.close()
         if self._outbox is not None:
             self.transport.close()
@@ -211,8 +201,8 @@ class GossipActor(Actor):
         self.transport.admit(self._switchboard.curves)
         for curve, former in before.items():
             moved = self._switchboard.endpoints_of(curve)
-            if former and moved and moved != former and (known := self.outbox.resolve(moved, now)):
-                self.transport.moved(curve, known, now)
+            if former and moved and moved != former and (resolved := self.outbox.resolve(moved, now)):
+                self.transport.moved(curve, resolved, now)
 
     def _update_keepalive(self, now: float) -> None:
         """A client has to notice soon when a NAT has forgotten its connections, unless its line is metered."""
@@ -253,45 +243,53 @@ class GossipActor(Actor):
                     found = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
                     if found.channel is m.Channel.TUNNEL:
                         if found.sender is not None:
-                            self._datagrams.receive(found.mesh, found.sender, found.payload, now)
+                            self._tunnels.receive(found.mesh, found.sender, found.payload, now)
                         continue
                 except RemoteError:
                     self._unknown_senders += 1
                     continue
                 is_liveness = found.channel is m.Channel.HEARTBEAT
                 if not (is_liveness and self._beats.intercept(found, self.transport, self._bind[0], now)):
-                    known = replace(found, address=inbound.address, line=inbound.line) if inbound.address else found
-                    out.append(known)
+                    out.append(replace(found, address=inbound.address, line=inbound.line) if inbound.address else found)
             out += self._handle_events(batch.events, now)
             if not batch.more:
                 break
         return out + self._beats.read(self.transport, now)
 
-    def _redial(self, now: float) -> None:
-        for due in self._watched.due(now):
-            if self.transport.reaches(due.curve):
-                self._watched.reached(due.curve)
-                continue
-            known = self.outbox.resolve(due.endpoints, now)
-            self._watched.set_dialled_endpoints(due.curve, self.transport.redial(due.curve, known, due.first, now))
-
-    def _tick(self, now: float) -> Iterable[Message]:
-        out = [*self._read(now), *self._handle_events(self.transport.tick(now), now), *self._dial_backs.poll(now)]
-        self.outbox.held.expire(now)
-        if now >= self._addresses.refresh_at:
+    def _act(self, schedule: Schedule) -> list[Message]:
+        """Do everything that is due."""
+        now = schedule.now
+        out = [*self._handle_events(self.transport.act(schedule), now), *self._dial_backs.poll(schedule)]
+        self._redial(schedule)
+        self.outbox.expire(schedule)
+        if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
-        return out
-
-    def _report_counters(self, now: float) -> Iterable[Message]:
-        if not self._counted.is_due(now):
-            return []
-        if now >= self._measure_at:
+        if schedule.is_due(self._measure_at):
             self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
-        strangers = self._unknown_senders + self.outbox.unknown_receivers
-        dropped = {"stranger": strangers, "no-answer": self.outbox.held.dropped, "tunnel": self._datagrams.dropped}
-        return self._counted.report(self.transport.counters(), dropped, self._beats.counts, now)
+        if schedule.is_due(self._count_at):
+            self._count_at = now + COUNT_EVERY
+            out.append(self._counters())
+        return [*out, *self._tunnels.changes(schedule), *self._lines.changes()]
+
+    def _redial(self, schedule: Schedule) -> None:
+        for due in self._watched.due(schedule):
+            if self.transport.reaches(due.curve):
+                self._watched.reached(due.curve)
+                continue
+            endpoints = self.outbox.resolve(due.endpoints, schedule.now)
+            dialled = self.transport.redial(due.curve, endpoints, due.first, schedule.now)
+            self._watched.set_dialled_endpoints(due.curve, dialled)
+
+    def _counters(self) -> m.GossipCounted:
+        counts = Counter(self.transport.counters())
+        counts.update(self._beats.counts)
+        counts["connections"] = counts["connections-in"] + counts["connections-out"]
+        counts["dropped-stranger"] = self._unknown_senders + self.outbox.unknown_receivers
+        counts["dropped-no-answer"] = self.outbox.unanswered
+        counts["dropped-tunnel"] = self._tunnels.dropped
+        return m.GossipCounted(dict(counts))
 
     def _handle_events(self, events: tuple[Event, ...], now: float) -> Iterable[Message]:
         out: list[Message] = []
@@ -305,7 +303,7 @@ class GossipActor(Actor):
                     self._lines.measured(curve, line)
                 case TcpConnected(curve, line):
                     self._lines.measured(curve, line)
-                    self.outbox.held.wait(curve, now + self._limits.handshake_timeout(line, handshake_done=True))
+                    self.outbox.hold_until(curve, now + self._limits.handshake_timeout(line, handshake_done=True))
                     members = {mesh for mesh, _ in self._switchboard.members_with(curve)}
                     as_guest = (mesh for mesh in self._switchboard.meshes_of(curve) if mesh not in members)
                     out += [m.LinkAccepted(mesh, curve, line) for mesh in as_guest]
@@ -320,28 +318,10 @@ class GossipActor(Actor):
                         self._addresses.discovery.forget(curve)
                     if not self.transport.reaches(curve):
                         self._watched.disconnected(curve, now)
-                case ConnectFailed(curve, endpoint, reason):
-                    self._resolver.ask_again(self._switchboard.endpoints_of(curve), now)
-                    silent, put_off = reason is Reason.UNREACHABLE, reason is Reason.HANDSHAKE_TIMEOUT
-                    out += self._report_failure(m.LinkFailed("", curve, endpoint, str(reason), silent, put_off))
-                    out += self._report_evidence(curve, endpoint, OUTCOMES.get(reason, Outcome.UNTRIED), now)
-                case ConnectRefused(curve, endpoint):
-                    self._resolver.ask_again(self._switchboard.endpoints_of(curve), now)
-                    out += self._report_failure(
-                        m.LinkFailed("", curve, endpoint, "connection refused: nobody listens there")
-                    )
-                    out += self._report_evidence(curve, endpoint, Outcome.REFUSED, now)
-                case AcceptPaused(problem):
-                    self._accept_problems.add(problem.code)
-                    out.append(m.Alarm("", Problem(problem.code, problem.message, problem.hint)))
-                case SilentFlood(problem):
-                    out.append(m.Alarm("", problem))
-                case SilentFloodOver():
-                    out.append(m.AlarmOver("", SILENT_FLOOD))
-                case AcceptResumed():
-                    out += [m.AlarmOver("", code) for code in sorted(self._accept_problems)]
-                    self._accept_problems.clear()
-        self._redial(now)
+                case ConnectFailed():
+                    out += self._connect_failed(event, now)
+                case m.Alarm() | m.AlarmOver():
+                    out.append(event)
         return out
 
     def _ask_for_own_address(self, now: float) -> None:
@@ -360,12 +340,14 @@ class GossipActor(Actor):
                 self._reached_hosts[mesh] = m.LinksMade(mesh, before.version + 1, before.hosts | {endpoint.host})
                 yield self._reached_hosts[mesh]
 
-    def _report_failure(self, failure: m.LinkFailed) -> Iterable[Message]:
-        """Report a failed attempt to every mesh for which the key was dialled."""
-        return [replace(failure, mesh=mesh) for mesh in self._switchboard.meshes_of(failure.curve)]
-
-    def _report_evidence(self, curve: bytes, endpoint: Endpoint, outcome: Outcome, now: float) -> Iterable[Message]:
-        if not self.transport.reaches(curve):
-            return self._watched.attempt_failed(curve, endpoint, outcome, now)
-        self._watched.reached(curve)
-        return ()
+    def _connect_failed(self, event: ConnectFailed, now: float) -> Iterable[Message]:
+        """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
+        curve, endpoint, reason = event.curve, event.endpoint, event.reason
+        self._resolver.ask_again(self._switchboard.endpoints_of(curve), now)
+        silent, put_off = reason is Reason.UNREACHABLE, reason is Reason.HANDSHAKE_TIMEOUT
+        meshes = self._switchboard.meshes_of(curve)
+        failures = [m.LinkFailed(mesh, curve, endpoint, str(reason), silent, put_off) for mesh in meshes]
+        if self.transport.reaches(curve):
+            self._watched.reached(curve)
+            return failures
+        return [*failures, *self._watched.attempt_failed(curve, endpoint, OUTCOMES.get(reason, Outcome.UNTRIED), now)]

@@ -3,8 +3,9 @@ dials the receiver and holds the message back."""
 
 from __future__ import annotations
 
+from collections import deque
+
 from actors.beats import Beats
-from actors.held_messages import HeldMessages, Outgoing
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -12,6 +13,31 @@ from smeg.edges.gossip.transport import Transport
 from smeg.edges.system.resolver import Resolver
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.schedule import Schedule
+
+HELD_MESSAGES = 64
+HELD_BYTES = 512 * 1024
+HELD_RECEIVERS = 1024
+HELD_FOR = 5.0
+"""The limits for messages that wait for a connection: messages and bytes for each receiver, receivers, and seconds."""
+
+Outgoing = m.SendMember | m.SendGuest
+
+
+class Held:
+    """The messages for one receiver, which wait until `until`. If there are too many, the oldest are dropped."""
+
+    def __init__(self, endpoints: tuple[Endpoint, ...], until: float) -> None:
+        self.endpoints = endpoints
+        self.until = until
+        self.messages: deque[Outgoing] = deque()
+        self._bytes = 0
+
+    def add(self, message: Outgoing) -> None:
+        self.messages.append(message)
+        self._bytes += len(message.payload)
+        while len(self.messages) > HELD_MESSAGES or self._bytes > HELD_BYTES:
+            self._bytes -= len(self.messages.popleft().payload)
 
 
 class Outbox:
@@ -22,33 +48,35 @@ class Outbox:
         self._switchboard = switchboard
         self._resolver = resolver
         self._beats = beats
-        self.held = HeldMessages()
+        self._held: dict[bytes, Held] = {}
+        self.unanswered = 0
+        """Messages that were dropped because no connection was made in time."""
         self.unknown_receivers = 0
         """Messages that were dropped because the switchboard does not know their receiver."""
 
     def send(self, message: Outgoing, now: float) -> None:
         try:
-            line = self._switchboard.line(message)
+            target = self._switchboard.line(message)
         except RemoteError:
             self.unknown_receivers += 1
             return
-        if self._is_ready(line):
-            self._transmit(line.curve, message)
+        if self._is_ready(target):
+            self._transmit(target.curve, message)
         else:
-            self._hold(line, message, now)
+            self._hold(target, message, now)
 
     def spread(self, message: m.Spread, now: float) -> None:
         connected: list[bytes] = []
         for key in message.to:
             try:
-                line = self._switchboard.member(message.mesh, key)
+                target = self._switchboard.member(message.mesh, key)
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
-            if not self._is_ready(line):
-                self._hold(line, m.SendMember(message.mesh, message.channel, key, message.payload), now)
-            elif not self._beats.send(line, message, self.transport, self.resolve, now):
-                connected.append(line.curve)
+            if not self._is_ready(target):
+                self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
+            elif not self._beats.send(target, message, self.transport, self.resolve, now):
+                connected.append(target.curve)
         if connected:
             self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
 
@@ -56,29 +84,42 @@ class Outbox:
         """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were
         sent."""
         try:
-            line = self._switchboard.member(mesh, key)
+            target = self._switchboard.member(mesh, key)
         except RemoteError:
             return False
-        if self._is_ready(line):
-            return self.transport.send(line.curve, mesh, m.Channel.TUNNEL.value, payload)
-        self.dial(line.curve, line.endpoints, now)
+        if self._is_ready(target):
+            return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
+        self.dial(target.curve, target.endpoints, now)
         return False
 
     def flush(self, curve: bytes) -> None:
         """Send the messages that have waited for this connection."""
-        for message in self.held.take(curve):
-            self._transmit(curve, message)
+        if held := self._held.pop(curve, None):
+            for message in held.messages:
+                self._transmit(curve, message)
 
-    def _is_ready(self, line: ConnectionTarget) -> bool:
+    def hold_until(self, curve: bytes, until: float) -> None:
+        """A connection is being made, and may take until this time on a slow line. Keep its messages so long."""
+        if held := self._held.get(curve):
+            held.until = max(held.until, until)
+
+    def expire(self, schedule: Schedule) -> None:
+        for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:
+            self.unanswered += len(self._held.pop(curve).messages)
+
+    def _is_ready(self, target: ConnectionTarget) -> bool:
         """Whether there is a connection, or no endpoint at which to make one. Held messages are sent first."""
-        if not self.transport.reaches(line.curve):
-            return not line.endpoints
-        self.flush(line.curve)
+        if not self.transport.reaches(target.curve):
+            return not target.endpoints
+        self.flush(target.curve)
         return True
 
-    def _hold(self, line: ConnectionTarget, message: Outgoing, now: float) -> None:
-        self.dial(line.curve, line.endpoints, now)
-        self.held.add(line.curve, line.endpoints, message, now)
+    def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
+        self.dial(target.curve, target.endpoints, now)
+        if len(self._held) < HELD_RECEIVERS or target.curve in self._held:
+            self._held.setdefault(target.curve, Held(target.endpoints, now + HELD_FOR)).add(message)
+        else:
+            self.unanswered += 1
 
     def _transmit(self, curve: bytes, message: Outgoing) -> None:
         self.transport.send(curve, message.mesh, message.channel.value, message.payload)
@@ -91,13 +132,13 @@ class Outbox:
 
     def name_resolved(self, now: float) -> None:
         """The resolver has found an address, so more endpoints may be usable now."""
-        for curve, endpoints in self.held.endpoints().items():
-            self.dial(curve, endpoints, now)
+        for curve, held in self._held.items():
+            self.dial(curve, held.endpoints, now)
         for curve in self.transport.dialled():
             if not self.transport.reaches(curve):
                 self.dial(curve, self._switchboard.endpoints_of(curve), now)
 
     def resolve(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """The literal addresses of these endpoints, without the one of this daemon's own socket."""
-        known, port = self._resolver.in_order(endpoints, now), self.transport.port
-        return tuple(each for each in known if each.port != port or not self._resolver.is_here(each.host, now))
+        resolved, port = self._resolver.in_order(endpoints, now), self.transport.port
+        return tuple(each for each in resolved if each.port != port or not self._resolver.is_own(each.host, now))

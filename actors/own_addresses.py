@@ -6,8 +6,8 @@ from collections.abc import Iterable
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.system.address_watch import AddressWatch
-from smeg.edges.system.links import read_links
+from smeg.edges.system.host_watch import AddressWatch
+from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.underlay import local_addresses
 from smeg.local.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
@@ -30,11 +30,11 @@ class OwnAddresses:
         self.refresh_at = now + REFRESH_EVERY
         self._found: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
         self._version = 0
-        switchboard.is_near = read_links().lead_to
+        switchboard.is_near = read_local_networks().is_on_link
 
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
-        if self._watch.changed():
+        if self._watch.has_changed():
             self.refresh_at = min(self.refresh_at, now + REFRESH_SOON)
 
     def refresh(self, now: float) -> set[str]:
@@ -43,10 +43,10 @@ class OwnAddresses:
         before, found = self.local, local_addresses()
         # Another VPN may take over the default route. The address at which others know this host is still there, so it
         # stays.
-        links = read_links()
-        self._switchboard.is_near = links.lead_to
+        links = read_local_networks()
+        self._switchboard.is_near = links.is_on_link
         self.local = (
-            *(each for each in before if links.are_here(each)),
+            *(each for each in before if links.is_own(each)),
             *(each for each in found if each not in before),
         )
         return set(before).difference(self.local)

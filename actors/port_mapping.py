@@ -15,7 +15,8 @@ from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.port_mapping import PortMappings
-from smeg.edges.system.router import OwnPort, has_announced, listen_for_announcements
+from smeg.edges.system.router import OwnPort, listen_for_announcements
+from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import LocalError, Problem
 
 RETRY_FIRST, RETRY_MAX = 15.0, 300.0
@@ -67,7 +68,7 @@ class PortMappingActor(Actor):
                 self._tunnels.pop(message.mesh, None)
                 self._published.pop(message.mesh, None)
             case m.Readable():
-                if self._announcements is None or not has_announced(self._announcements):
+                if self._announcements is None or not discard_waiting(self._announcements):
                     return []
             case RouterAnswered():
                 return self._answered(message, now)

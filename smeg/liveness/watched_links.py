@@ -20,6 +20,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.membership.switchboard import Switchboard
+from smeg.schedule import Schedule
 
 RETRY = (1.0, 2.0)
 """The range of random seconds between two attempts to reach a watched member."""
@@ -163,17 +164,17 @@ class WatchedLinks:
 
     # Dialling.
 
-    def due(self, now: float) -> list[Redial]:
+    def due(self, schedule: Schedule) -> list[Redial]:
         """The members to dial now. Each comes again later, until it is reached or no longer watched."""
         found = []
-        for curve in [curve for curve, outage in self._outages.items() if now >= outage.retry_at]:
+        for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
             endpoints = self._switchboard.endpoints_of(curve)
             if not endpoints or not self._watched_as(curve):
                 del self._outages[curve]
                 continue
-            self._outages[curve].retry_at = now + self._retry_delay()
+            self._outages[curve].retry_at = schedule.now + self._retry_delay()
             history = self._history(curve)
-            history.dialled_at = now
+            history.dialled_at = schedule.now
             found.append(Redial(curve, endpoints, history.endpoint))
         return found
 
@@ -185,10 +186,6 @@ class WatchedLinks:
             if endpoints and history.endpoint not in endpoints:
                 # It has moved: answers at the old endpoint say nothing about it.
                 history.endpoint = None
-
-    def next_deadline(self) -> float | None:
-        """When to call `due` next."""
-        return min((outage.retry_at for outage in self._outages.values()), default=None)
 
     def _retry_delay(self) -> float:
         return self._random.uniform(*RETRY)

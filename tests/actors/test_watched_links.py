@@ -3,6 +3,7 @@ loopback."""
 
 from __future__ import annotations
 
+import os
 import signal
 import socket
 import subprocess
@@ -16,8 +17,6 @@ from pathlib import Path
 import pytest
 import zmq
 
-from actors.address import ActorKind as ActorRole
-from actors.base import Actor
 from actors.gossip import GossipActor
 from actors.threads import ThreadedRuntime
 from smeg import messages as m
@@ -33,9 +32,7 @@ from smeg.model.members import Members
 from tests.builders import Desk, MadeMesh, Node, grant
 from tests.edges.transports import HOST, fill, free_port
 
-LIMITS = Limits(
-    handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0, heartbeat=0.2, heartbeat_timeout=0.6
-)
+LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0)
 """`connect` is long because the machine may stall this process. With a shorter limit, a host that refuses connections
 could then seem silent."""
 PATIENCE = 15.0
@@ -65,41 +62,38 @@ while True:
 """
 
 
-def members(mesh: MadeMesh, places: dict[Node, tuple[Endpoint, ...]]) -> m.MembersChanged:
+def members(mesh: MadeMesh, endpoints_of: dict[Node, tuple[Endpoint, ...]]) -> m.MembersChanged:
     """The members of a mesh, each with the endpoints that its record names."""
     desk = Desk(mesh.id)
-    for node, endpoints in places.items():
+    for node, endpoints in endpoints_of.items():
         record = node.record(1, OwnRecord(node.label, endpoints))
         desk.take([*node.certificates, record.raw])
     return m.MembersChanged(mesh.id, 1, Members.of(desk.members))
 
 
-class Nobody(Actor):
-    role = ActorRole.NODE
-
-
 class Observer:
     """The Gossip actor of one node, and everything that it has sent. The test runs it step by step."""
 
-    def __init__(self, places: dict[Node, tuple[Endpoint, ...]], limits: Limits = LIMITS) -> None:
+    def __init__(self, endpoints_of: dict[Node, tuple[Endpoint, ...]], limits: Limits = LIMITS) -> None:
         runtime = ThreadedRuntime()
         keys = Keys(OBSERVER.identity, OBSERVER.curve)
         self.actor = GossipActor(runtime, keys, HOST, 0, limits)
-        self.said: list[Message] = list(self.actor.begin(time.monotonic()))
-        self.hear(members(HOME, {OBSERVER: (), **places}))
+        self.sent: list[Message] = list(self.actor.begin(time.monotonic()))
+        self.handle(members(HOME, {OBSERVER: (), **endpoints_of}))
 
     @property
     def port(self) -> int:
         return self.actor.transport.port
 
-    def hear(self, message: Message) -> None:
-        self.said += self.actor.handle(message, time.monotonic())
+    def handle(self, message: Message) -> None:
+        self.sent += self.actor.handle(message, time.monotonic())
+        self.sent += self.actor.settle(time.monotonic())
 
     def watch(self, *nodes: Node) -> None:
-        self.hear(m.Watched(nodes[0].mesh, 1, tuple(node.key for node in nodes)))
+        self.handle(m.Watched(nodes[0].mesh, 1, tuple(node.key for node in nodes)))
 
     def write_to(self, *nodes: Node) -> None:
-        self.hear(m.Spread(HOME.id, m.Channel.HEARTBEAT, tuple(node.key for node in nodes), b"beat"))
+        self.handle(m.Spread(HOME.id, m.Channel.HEARTBEAT, tuple(node.key for node in nodes), b"beat"))
 
     def dials(self, node: Node) -> bool:
         """Whether the observer connects to `node` when it has a message for it."""
@@ -118,16 +112,13 @@ class Observer:
 
     @property
     def evidence(self) -> list[Message]:
-        return [message for message in self.said if isinstance(message, (m.LinkRefused, m.LinkSilent))]
+        return [message for message in self.sent if isinstance(message, (m.LinkRefused, m.LinkSilent))]
 
     def failures(self, reason: str) -> int:
-        return sum(isinstance(message, m.LinkFailed) and message.reason == reason for message in self.said)
+        return sum(isinstance(message, m.LinkFailed) and message.reason == reason for message in self.sent)
 
     def step(self) -> None:
-        self.hear(m.Readable())
-        due = self.actor.next_deadline()
-        if due is not None and time.monotonic() >= due:
-            self.hear(m.Tick())
+        self.handle(m.Readable())
 
     def until(self, condition: Callable[[], object], seconds: float = PATIENCE) -> bool:
         """Run until `condition` holds. Returns whether it held in time."""
@@ -142,14 +133,14 @@ class Observer:
         return True
 
 
-class Place:
+class Processes:
     """Starts observers and daemons, and ends all of them."""
 
     def __init__(self, stack: ExitStack) -> None:
         self._stack = stack
 
-    def observer(self, places: dict[Node, tuple[Endpoint, ...]], limits: Limits = LIMITS) -> Observer:
-        observer = Observer(places, limits)
+    def observer(self, endpoints_of: dict[Node, tuple[Endpoint, ...]], limits: Limits = LIMITS) -> Observer:
+        observer = Observer(endpoints_of, limits)
         self._stack.callback(observer.actor.close)
         return observer
 
@@ -175,9 +166,9 @@ class Place:
 
 
 @pytest.fixture
-def place() -> Iterator[Place]:
+def processes() -> Iterator[Processes]:
     with ExitStack() as stack:
-        yield Place(stack)
+        yield Processes(stack)
 
 
 @pytest.fixture
@@ -189,31 +180,35 @@ def at(port: int) -> tuple[Endpoint, ...]:
     return (Endpoint(HOST, port),)
 
 
-def reached(place: Place, port: int) -> tuple[Observer, subprocess.Popen[bytes]]:
+def reached(processes: Processes, port: int) -> tuple[Observer, subprocess.Popen[bytes]]:
     """An observer of PEER that has connected to PEER's daemon."""
-    observer = place.observer({PEER: at(port)})
-    daemon = place.daemon(PEER, port)
+    observer = processes.observer({PEER: at(port)})
+    daemon = processes.daemon(PEER, port)
     observer.watch(PEER)
     assert observer.dials(PEER)
-    observer.said.clear()
+    observer.sent.clear()
     return observer, daemon
 
 
 REFUSED, SILENT = m.LinkRefused(HOME.id, PEER.key), m.LinkSilent(HOME.id, PEER.key)
 
 
-def test_a_killed_daemon_is_refused_by_its_host_at_once(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
+def test_a_killed_daemon_is_refused_by_its_host_at_once(processes: Processes, port: int) -> None:
+    observer, daemon = reached(processes, port)
 
     daemon.kill()
     assert observer.until(lambda: observer.evidence)
     assert observer.evidence == [REFUSED]
 
 
-def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
+def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
+    processes: Processes, port: int
+) -> None:
+    observer, daemon = reached(processes, port)
 
     daemon.send_signal(signal.SIGSTOP)
+    os.waitpid(daemon.pid, os.WUNTRACED)
+    observer.actor.transport.addresses_lost({HOST}, time.monotonic())
     assert observer.until(lambda: observer.failures(Reason.HANDSHAKE_TIMEOUT) >= 2)
     assert observer.evidence == []
     daemon.send_signal(signal.SIGCONT)
@@ -221,20 +216,20 @@ def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     assert observer.evidence == []
 
 
-def test_one_that_comes_back_is_reached_again_whatever_was_tried_before(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
-    place.kill(daemon)
+def test_one_that_comes_back_is_reached_again_whatever_was_tried_before(processes: Processes, port: int) -> None:
+    observer, daemon = reached(processes, port)
+    processes.kill(daemon)
     assert observer.until(lambda: len(observer.evidence) >= 3), "it is tried again and again"
     assert set(observer.evidence) == {REFUSED}
 
-    place.daemon(PEER, port)
+    processes.daemon(PEER, port)
     assert observer.until(lambda: observer.reaches(PEER))
 
 
-def test_an_inbound_connection_is_watched_as_well(place: Place, port: int) -> None:
-    observer = place.observer({PEER: at(port)})
+def test_an_inbound_connection_is_watched_as_well(processes: Processes, port: int) -> None:
+    observer = processes.observer({PEER: at(port)})
     observer.watch(PEER)
-    daemon = place.daemon(PEER, port, calls=observer.port)
+    daemon = processes.daemon(PEER, port, calls=observer.port)
     assert observer.until(lambda: observer.reaches(PEER))
     assert observer.count("dialled") == 0
 
@@ -243,12 +238,12 @@ def test_an_inbound_connection_is_watched_as_well(place: Place, port: int) -> No
     assert set(observer.evidence) == {REFUSED}
 
 
-def test_one_that_ends_while_its_daemon_lives_is_dialled_and_no_evidence(place: Place, port: int) -> None:
-    observer = place.observer({PEER: at(port)})
+def test_one_that_ends_while_its_daemon_lives_is_dialled_and_no_evidence(processes: Processes, port: int) -> None:
+    observer = processes.observer({PEER: at(port)})
     observer.watch(PEER)
-    caller = place.daemon(PEER, free_port(), calls=observer.port)
+    caller = processes.daemon(PEER, free_port(), calls=observer.port)
     assert observer.until(lambda: observer.reaches(PEER))
-    place.daemon(PEER, port)
+    processes.daemon(PEER, port)
     assert observer.until(lambda: listens(port))
 
     caller.kill()
@@ -261,10 +256,10 @@ def listens(port: int) -> bool:
         return probe.connect_ex((HOST, port)) == 0
 
 
-def test_a_client_is_never_dialled(place: Place, port: int) -> None:
-    observer = place.observer({CLIENT: at(port)})
+def test_a_client_is_never_dialled(processes: Processes, port: int) -> None:
+    observer = processes.observer({CLIENT: at(port)})
     observer.watch(CLIENT)
-    client = place.daemon(CLIENT, port, calls=observer.port)
+    client = processes.daemon(CLIENT, port, calls=observer.port)
     assert observer.until(lambda: observer.reaches(CLIENT))
 
     client.kill()
@@ -272,73 +267,75 @@ def test_a_client_is_never_dialled(place: Place, port: int) -> None:
     observer.step()
     assert observer.count("dialled") == 0
     assert observer.evidence == []
-    assert observer.failures("connection refused: nobody listens there") == 0
+    assert observer.failures(Reason.REFUSED) == 0
 
 
-def test_a_connection_that_this_node_closes_is_no_evidence(place: Place, port: int) -> None:
-    observer = place.observer({PEER: at(port)}, Limits(idle=0.3))
-    daemon = place.daemon(PEER, port)
+def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes, port: int) -> None:
+    observer = processes.observer({PEER: at(port)}, Limits(idle=0.3))
+    daemon = processes.daemon(PEER, port)
     observer.watch(PEER)
     assert observer.dials(PEER)
 
     assert observer.until(lambda: observer.count("connections-out") == 0)
-    place.kill(daemon)
+    processes.kill(daemon)
     assert not observer.until(lambda: observer.evidence or observer.count("dialled"), seconds=0.3)
 
 
-def test_an_unwatched_member_gives_no_evidence_and_is_dialled_less_and_less_often(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
-    place.kill(daemon)
+def test_an_unwatched_member_gives_no_evidence_and_is_dialled_less_and_less_often(
+    processes: Processes, port: int
+) -> None:
+    observer, daemon = reached(processes, port)
+    processes.kill(daemon)
     assert observer.until(lambda: observer.evidence)
 
-    observer.hear(m.Watched(HOME.id, 2, ()))
-    observer.said.clear()
-    assert observer.until(lambda: observer.failures("connection refused: nobody listens there"))
+    observer.handle(m.Watched(HOME.id, 2, ()))
+    observer.sent.clear()
+    assert observer.until(lambda: observer.failures(Reason.REFUSED))
     assert observer.evidence == []
 
 
-def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
-    place.kill(daemon)
+def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(processes: Processes, port: int) -> None:
+    observer, daemon = reached(processes, port)
+    processes.kill(daemon)
     assert observer.until(lambda: REFUSED in observer.evidence)
 
-    place.black_hole(port)
-    observer.said.clear()
+    processes.black_hole(port)
+    observer.sent.clear()
     assert observer.until(lambda: SILENT in observer.evidence)
 
 
-def test_evidence_goes_to_every_mesh_that_watches_the_key(place: Place, port: int) -> None:
-    observer, daemon = reached(place, port)
+def test_evidence_goes_to_every_mesh_that_watches_the_key(processes: Processes, port: int) -> None:
+    observer, daemon = reached(processes, port)
     there = members(WORK, {WORK.founder("peer"): at(port)})
     ((key, member),) = there.members.items()
     same = replace(member, certified=replace(member.certified, curve=x25519_public(PEER.curve)))
-    observer.hear(m.MembersChanged(WORK.id, 1, Members.of({key: same})))
-    observer.hear(m.Watched(WORK.id, 1, (key,)))
+    observer.handle(m.MembersChanged(WORK.id, 1, Members.of({key: same})))
+    observer.handle(m.Watched(WORK.id, 1, (key,)))
 
     daemon.kill()
     assert observer.until(lambda: observer.evidence)
     assert set(observer.evidence) == {REFUSED, m.LinkRefused(WORK.id, key)}
 
 
-def test_a_held_message_is_sent_over_a_new_inbound_connection(place: Place, port: int) -> None:
-    observer = place.observer({PEER: at(port)})
+def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Processes, port: int) -> None:
+    observer = processes.observer({PEER: at(port)})
     observer.write_to(PEER)
     assert observer.count("messages-out") == 0
 
-    place.daemon(PEER, free_port(), calls=observer.port)
+    processes.daemon(PEER, free_port(), calls=observer.port)
     assert observer.until(lambda: observer.reaches(PEER))
     observer.write_to(PEER)
     assert observer.count("messages-out") == 2
 
 
-def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(place: Place, port: int) -> None:
+def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(processes: Processes, port: int) -> None:
     other = HOME.founder("other")
-    observer = place.observer({PEER: at(port), other: at(free_port())})
-    place.daemon(PEER, port)
+    observer = processes.observer({PEER: at(port), other: at(free_port())})
+    processes.daemon(PEER, port)
     assert observer.dials(PEER)
     assert observer.count("dialled") == 1
 
-    observer.said += observer.actor._handle_events(
+    observer.sent += observer.actor._handle_events(
         (AddressReported(x25519_public(PEER.curve), bytes([192, 0, 2, 7])),), time.monotonic()
     )
     assert set(observer.actor.transport.dialled()) == {x25519_public(node.curve) for node in (PEER, other)}

@@ -3,8 +3,10 @@ connection."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from pathlib import Path
 from select import select
 from typing import Any
 
@@ -24,8 +26,10 @@ from smeg.edges.gossip.beat_datagrams import (
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY
+from smeg.model.device import MARK
 from smeg.wire import Word, unpack
 from tests.edges.transports import HOST, free_port
+from tests.nodes import make_world
 
 SENDER, RECEIVER = b"s" * 32, b"h" * 32
 BEAT = Word.BEAT.value + bytes(BEAT_BYTES - 1)
@@ -87,6 +91,16 @@ def test_beats_go_by_datagram_once_one_has_arrived(pair: Pair) -> None:
     for _ in range(3):
         assert pair.beat()
         assert pair.heard() == [(name_of("home"), BEAT)]
+
+
+def test_beats_have_the_mark_that_keeps_them_out_of_an_exit() -> None:
+    agree = f"from contextlib import ExitStack; from {__name__} import Pair; Pair(ExitStack()).agree()"
+    only_marked = (f"add priority 1 not fwmark {MARK} prohibit", "add priority 2 lookup local", "del priority 0")
+    with make_world() as world:
+        host = world.host("laptop")
+        for rule in only_marked:
+            host.run(["ip", "rule", *rule.split()])
+        host.run(["env", f"PYTHONPATH={Path(__file__).parents[2]}", sys.executable, "-c", agree])
 
 
 def sizes(pair: Pair, beat: bytes, repeats: int) -> list[int]:

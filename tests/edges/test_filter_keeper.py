@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from smeg.edges.system.passages import passages
+from smeg.edges.system.filter_keeper import accept_rules
 from smeg.model.forwarding import Need
 
 ROOT = Path(__file__).parents[2]
@@ -161,7 +161,7 @@ def test_a_filter_that_drops_what_is_passed_on_gets_rules_of_ours_and_loses_them
     said = play(rules, need)
     assert len(said["left"]) == 1
     assert said["managed"] == []
-    assert said["added"] % len(passages(NAME, need)) == 0
+    assert said["added"] % len(accept_rules(NAME, need)) == 0
     assert said["added"]
 
 

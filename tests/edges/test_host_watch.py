@@ -49,3 +49,25 @@ print("told")
 def test_changes_by_other_programs_are_reported() -> None:
     with make_world() as world:
         assert world.host("a").run([sys.executable, "-c", WATCHING]).stdout == "told\n"
+
+
+ADDRESSES = """
+import select, subprocess
+from smeg.edges.system.host_watch import AddressWatch
+
+watch = AddressWatch()
+assert not watch.has_changed()
+for what in ("add", "del"):
+    subprocess.run(["ip", "address", what, "192.0.2.7/32", "dev", "eth0"], check=True)
+    readable, _, _ = select.select(watch.descriptors, (), (), 10)
+    assert readable and watch.has_changed(), what
+    assert not watch.has_changed()
+watch.close()
+assert watch.descriptors == () and not watch.has_changed()
+print("told of both")
+"""
+
+
+def test_an_address_that_comes_and_one_that_goes_are_reported() -> None:
+    with make_world() as world:
+        assert world.host("a").run([sys.executable, "-c", ADDRESSES]).stdout == "told of both\n"

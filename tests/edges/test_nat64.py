@@ -9,14 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.system.nat64 import prefixes, translated
-from smeg.edges.system.router_advertisements import read_prefixes
+from smeg.edges.system.nat64 import prefixes, read_prefixes, translated
 from tests.nodes import make_world, wait_for
 
 LENGTHS = 32, 40, 48, 56, 64, 96
 ASK = """
 import sys, threading, time
-from smeg.edges.system.resolver import KEEP, Resolver
+from smeg.edges.system.resolver import CACHE_TIME, Resolver
 from smeg.documents.endpoints import parse_endpoint
 
 places, later = tuple(map(parse_endpoint, sys.argv[1:])), 0.0
@@ -27,7 +26,7 @@ for prefix in ("2001:db8:64::", "2001:db8:65::"):
     resolver.in_order(places, time.monotonic() + later)
     known.wait(10)
     known.clear()
-    later += KEEP + 1
+    later += CACHE_TIME + 1
     print(*resolver.in_order(places, time.monotonic()))
 resolver.close()
 """
@@ -98,7 +97,7 @@ def test_a_router_tells_what_the_dns_server_does_not() -> None:
         running = router.start([sys.executable, "-c", ROUTER])
         wait_for("the router runs", lambda: "ready" in running.log.read_text(), 10)
         host.run(["ip", "route", "add", "default", "via", "fd77::2"])
-        ask = "from smeg.edges.system.router_advertisements import advertised_prefixes; print(*advertised_prefixes())"
+        ask = "from smeg.edges.system.nat64 import advertised_prefixes; print(*advertised_prefixes())"
         assert host.run([sys.executable, "-c", ask]).stdout.split() == ["2001:db8:64::/64"]
 
 

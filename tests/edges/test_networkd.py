@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.edges.system.networkd import leaves_rules
+from smeg.edges.system.host import networkd_keeps_rules
 
 SHIPPED = "# /etc/systemd/networkd.conf\n[Network]\n#ManageForeignRoutingPolicyRules=no\n"
 NO, YES = "ManageForeignRoutingPolicyRules=no\n", "[Network]\nManageForeignRoutingPolicyRules = yes\n"
@@ -16,4 +16,4 @@ NO, YES = "ManageForeignRoutingPolicyRules=no\n", "[Network]\nManageForeignRouti
     [("", False), (SHIPPED, False), (SHIPPED + NO, True), (NO + YES, False), (YES + NO.replace("no", "False"), True)],
 )
 def test_the_last_word_counts(configuration: str, leaves: bool) -> None:
-    assert leaves_rules(configuration) is leaves
+    assert networkd_keeps_rules(configuration) is leaves

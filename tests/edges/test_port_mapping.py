@@ -132,15 +132,15 @@ def test_a_slow_or_imprecise_clock_is_no_restart(answers: list[tuple[float, floa
     epoch, now = Epoch(), 0.0
     for pause, late in answers:
         now += pause
-        epoch.see(int(age + now * (1 + drift)), now + late)
+        epoch.observe(int(age + now * (1 + drift)), now + late)
         assert not epoch.has_restarted()
 
 
 @given(st.integers(0, 10**6), st.floats(5, 90_000), st.floats(0, 1))
 def test_a_restart_is_noticed_however_short_the_router_had_run(age: int, pause: float, ran: float) -> None:
     epoch = Epoch()
-    epoch.see(age + 10, 0.0)
-    epoch.see(int(pause * ran), pause)
+    epoch.observe(age + 10, 0.0)
+    epoch.observe(int(pause * ran), pause)
     assert epoch.has_restarted() or age + 10 <= pause * ran / 15 + 3
 
 

@@ -6,12 +6,13 @@ The tests replace resolvectl with a program that records how it was called.
 from __future__ import annotations
 
 import socket
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from smeg.edges.system.resolved import PATIENCE, Registration, is_asked
-from smeg.edges.system.resolved_links import LOOK_EVERY, ResolvedLinks
+from smeg.edges.system.resolved import is_asked
+from smeg.edges.system.resolved_links import CHECK_EVERY, TIMEOUT, ResolvedLinks
 from smeg.errors import Problem
 from tests.nodes import wait_for
 
@@ -29,47 +30,59 @@ def write(folder: Path, *lines: str) -> None:
     program.chmod(0o755)
 
 
-def register(now: float = 0.0) -> Problem | None:
-    registration = Registration("smeg-home", "[::1]:51753", ("home.smeg", "d.f.ip6.arpa", "._short.smeg"))
-    wait_for("it ends", lambda: registration.look(now), 20)
-    registration.close()
-    return registration.problem
+@pytest.fixture
+def links(folder: Path) -> Iterator[ResolvedLinks]:
+    """One interface that is not registered yet at a running systemd-resolved."""
+    with socket.socket(socket.AF_UNIX) as resolved:
+        resolved.bind(str(folder / "socket"))
+        resolved.listen()
+        made = ResolvedLinks(folder / "socket")
+        made.add("a2", "lo", ("home.smeg", "d.f.ip6.arpa", "._short.smeg"))
+        yield made
+        made.close()
 
 
-def test_it_is_told_where_to_ask_for_what_and_for_what_not(folder: Path) -> None:
+def register(links: ResolvedLinks) -> tuple[Problem, ...]:
+    def has_ended() -> bool:
+        links.look("[::1]:51753", 0.0)
+        return links.next_deadline(0.0) == CHECK_EVERY
+
+    wait_for("the registration ends", has_ended, 20)
+    return links.problems
+
+
+def test_the_server_and_its_domains_are_registered(folder: Path, links: ResolvedLinks) -> None:
     write(folder)
-    assert register() is None
+    assert register(links) == ()
     assert (folder / "calls").read_text().splitlines() == [
-        "dns smeg-home [::1]:51753",
-        "domain smeg-home ~home.smeg ~d.f.ip6.arpa _short.smeg",
-        "nta smeg-home home.smeg d.f.ip6.arpa _short.smeg",
-        "default-route smeg-home false",
+        "dns lo [::1]:51753",
+        "domain lo ~home.smeg ~d.f.ip6.arpa _short.smeg",
+        "nta lo home.smeg d.f.ip6.arpa _short.smeg",
+        "default-route lo false",
     ]
 
 
-def test_after_a_refusal_nothing_more_is_tried_and_its_words_are_passed_on_as_one_line(folder: Path) -> None:
+def test_a_refusal_ends_the_registration_and_is_reported_in_one_line(folder: Path, links: ResolvedLinks) -> None:
     write(folder, 'printf "Failed\\n\\033[1m to do it" >&2', "exit 1")
-    problem = register()
-    assert problem is not None
+    (problem,) = register(links)
     assert problem.code == "resolved-untold"
     assert problem.message.endswith(": Failed [1m to do it")
     assert len((folder / "calls").read_text().splitlines()) == 1
 
 
-def test_a_program_that_hangs_is_ended(folder: Path) -> None:
+def test_a_program_that_hangs_is_ended(folder: Path, links: ResolvedLinks) -> None:
     write(folder, "exec sleep 600")
-    registration = Registration("smeg-home", "[::1]:51753", ("smeg",))
-    assert not registration.look(0.0)
-    assert not registration.look(PATIENCE - 1)
-    assert registration.look(PATIENCE)
-    assert registration.problem is not None
-    assert "did not end" in registration.problem.message
-
-
-def test_a_program_that_is_not_there_is_said_to_be(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PATH", str(folder))
-    problem = register()
+    assert links.look("[::1]:51753", 0.0) is None
+    assert links.look("[::1]:51753", TIMEOUT - 1) is None
+    problem = links.look("[::1]:51753", TIMEOUT)
     assert problem is not None
+    assert "did not end" in problem.message
+
+
+def test_a_program_that_cannot_be_run_is_reported(folder: Path, links: ResolvedLinks) -> None:
+    write(folder)
+    (folder / "resolvectl").write_text("#!/nowhere/sh\n")
+    (problem,) = register(links)
     assert "No such file" in problem.message
 
 
@@ -82,7 +95,7 @@ def test_it_is_told_again_when_it_has_begun_anew_and_not_while_its_folder_alone_
     def told() -> int:
         """How often systemd-resolved has been configured so far, after enough time for it to happen."""
         nonlocal now
-        now += LOOK_EVERY
+        now += CHECK_EVERY
         assert links.look("[::1]:51753", now) is None
         while (links.next_deadline(now) or 0.0) < now + 1:
             assert links.look("[::1]:51753", now) is None
@@ -106,12 +119,12 @@ def test_a_resolved_that_refused_is_not_retried_soon_but_its_successor_is_config
     path = folder / "socket"
     links = ResolvedLinks(path)
     links.add("a2", "lo", ("smeg",))
-    for now in (0.0, 2 * LOOK_EVERY):
+    for now in (0.0, 2 * CHECK_EVERY):
         with socket.socket(socket.AF_UNIX) as resolved:
             resolved.bind(str(path))
             resolved.listen()
             wait_for("it refuses", lambda now=now: links.look("[::1]:51753", now) is not None, 20)  # type: ignore[misc]
-            assert links.next_deadline(now) == now + LOOK_EVERY
+            assert links.next_deadline(now) == now + CHECK_EVERY
         path.unlink()
     links.close()
 

@@ -107,7 +107,7 @@ def test_a_spread_message_goes_to_every_connected_receiver(outside: Outside) -> 
     other.transport.admit(frozenset({client.key}))
     client.transport.admit(frozenset({server.key, other.key}))
     client.dial(other)
-    assert until(lambda: len(client.told(Connected)) == 2, server, client, other)
+    assert until(lambda: len(client.events_of(Connected)) == 2, server, client, other)
 
     assert client.transport.spread((server.key, bytes(32), other.key), MESH, b"H", b"beat") == 2
     assert until(lambda: server.messages and other.messages, server, client, other)

@@ -22,7 +22,7 @@ def test_of_an_unknown_key_only_a_join_passes(outside: Outside) -> None:
     server, stranger = outside.node(), outside.node()
     server.transport.admit(frozenset({bytes(32)}))
     stranger.dial(server)
-    assert until(lambda: stranger.told(Connected), server, stranger)
+    assert until(lambda: stranger.events_of(Connected), server, stranger)
     for channel in (b"M", b"H", b"W", b"J"):
         assert stranger.transport.send(server.key, MESH, channel, b"x")
 
@@ -59,9 +59,9 @@ def test_an_answer_comes_by_whichever_connection_there_is(outside: Outside) -> N
     server.transport.admit(frozenset({asker.key}))
     asker.transport.admit(frozenset({bytes(32)}))
     server.dial(asker)
-    assert until(lambda: server.told(Connected), server, asker)
+    assert until(lambda: server.events_of(Connected), server, asker)
     asker.dial(server)
-    assert until(lambda: asker.told(Connected), server, asker)
+    assert until(lambda: asker.events_of(Connected), server, asker)
     for channel in (b"H", b"W", b"M"):
         # The message goes over the connection that the sender has made. On that connection, the receiver treats the
         # sender as a guest.
@@ -89,7 +89,7 @@ def test_a_joiner_that_had_to_wait_connects_by_itself_once_it_is_admitted(outsid
     assert until(lambda: Reason.HANDSHAKE_TIMEOUT in joiner.reasons(), server, joiner)
 
     server.transport.admit(frozenset({joiner.key}))
-    assert until(lambda: joiner.told(Connected), server, joiner)
+    assert until(lambda: joiner.events_of(Connected), server, joiner)
 
 
 def test_a_client_without_a_key_and_one_with_the_wrong_server_key_are_refused(outside: Outside) -> None:
@@ -103,7 +103,7 @@ def test_a_client_without_a_key_and_one_with_the_wrong_server_key_are_refused(ou
     mistaken.transport.dial(x25519_public(new_secret(os.urandom)), (server.at(),), time.monotonic())
     assert until(lambda: Reason.NO_HANDSHAKE in mistaken.reasons(), server, mistaken)
     assert not server.messages
-    assert not mistaken.told(Connected)
+    assert not mistaken.events_of(Connected)
 
 
 def test_a_former_member_is_a_guest_on_the_connection_that_it_has(outside: Outside) -> None:
@@ -204,5 +204,5 @@ def test_members_are_asked_for_one_by_one_so_they_may_be_a_view(outside: Outside
     server.transport.admit(View({client.key}))
     client.transport.admit(View({server.key}))
     client.dial(server)
-    assert until(lambda: client.told(Connected), server, client)
+    assert until(lambda: client.events_of(Connected), server, client)
     server.transport.admit(View())

@@ -20,9 +20,7 @@ from smeg.edges.gossip.events import (
     ClosedIdle,
     Connected,
     ConnectFailed,
-    ConnectRefused,
     Disconnected,
-    Event,
     InboundClosed,
     Reason,
     TcpConnected,
@@ -38,9 +36,9 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
     refusing, silent = Endpoint(HOST, free_port()), Endpoint(HOST, outside.silent_port())
     client.transport.dial(server.key, (refusing, silent, server.at()), time.monotonic())
 
-    assert until(lambda: client.told(Connected), server, client)
+    assert until(lambda: client.events_of(Connected), server, client)
     assert [event for event in client.events if not isinstance(event, (TcpConnected, AddressReported))] == [
-        ConnectRefused(server.key, refusing),
+        ConnectFailed(server.key, refusing, Reason.REFUSED),
         ConnectFailed(server.key, silent, Reason.HANDSHAKE_TIMEOUT),
         Connected(server.key, server.at()),
     ]
@@ -50,19 +48,19 @@ def test_the_next_endpoint_is_tried_when_one_refuses_or_says_nothing(outside: Ou
 def test_a_dialling_node_learns_from_which_address_it_came(outside: Outside, host: str) -> None:
     server, client = outside.node(), outside.node()
     client.dial(server, host)
-    assert until(lambda: client.told(AddressReported), server, client)
-    assert client.told(AddressReported) == [AddressReported(server.key, ip_address(host).packed)]
-    assert server.told(AddressReported) == []
+    assert until(lambda: client.events_of(AddressReported), server, client)
+    assert client.events_of(AddressReported) == [AddressReported(server.key, ip_address(host).packed)]
+    assert server.events_of(AddressReported) == []
 
 
 def test_a_restarted_daemon_is_seen_as_lost_then_refusing_then_connected(outside: Outside) -> None:
     server, client = outside.pair()
     server.transport.close()
-    assert until(lambda: client.told(Disconnected) and client.told(ConnectRefused), client)
+    assert until(lambda: client.events_of(Disconnected) and client.refusals(), client)
     assert not client.transport.send(server.key, MESH, b"M", b"x")
 
     again = outside.node(port=server.transport.port, curve=server.curve)
-    assert until(lambda: len(client.told(Connected)) == 2, again, client)
+    assert until(lambda: len(client.events_of(Connected)) == 2, again, client)
 
 
 def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) -> None:
@@ -72,17 +70,17 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
     client.transport.dial(bytes(32), (gone,), now)
     for _ in range(8):
         deadline = time.monotonic() + 3
-        seen: list[Event] = []
-        while not seen:
+        while not client.events:
             assert time.monotonic() < deadline
             zmq.zmq_poll([(client.transport.descriptor(), zmq.POLLIN)], 10)
             now += RETRIED_WITHIN
-            seen = [*client.transport.receive(now).events, *client.transport.tick(now)]
-        assert seen == [ConnectRefused(bytes(32), gone)]
-        again = client.transport.next_deadline()
+            client.step(now)
+        again = client.deadline
         assert again is not None
         waits.append(again - now)
-        assert not client.transport.tick(again - 0.01)
+        client.step(again - 0.01)
+        assert (client.events, client.deadline) == ([ConnectFailed(bytes(32), gone, Reason.REFUSED)], again)
+        client.events.clear()
         now = again
         client.transport.tick(now)
 
@@ -108,7 +106,7 @@ while len(said) < len(sys.argv[1:]):
     zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 10)
     # Who refuses is dialled again, and refuses again, while another is waited for.
     for event in [*transport.receive(time.monotonic()).events, *transport.tick(time.monotonic())]:
-        said.setdefault(event.endpoint.host, getattr(event, "reason", "refused"))
+        said.setdefault(event.endpoint.host, event.reason)
 for host, reason in said.items():
     print(host, reason)
 """
@@ -132,9 +130,9 @@ def test_a_host_that_nobody_finds_on_the_segment_is_unreachable_and_one_that_ref
     ).stdout
     assert dict(line.split(" ", 1) for line in said.splitlines()) == {
         "192.0.2.2": Reason.UNREACHABLE,
-        "192.0.2.1": "refused",
+        "192.0.2.1": Reason.REFUSED,
         "2001:db8::2": Reason.UNREACHABLE,
-        "2001:db8::1": "refused",
+        "2001:db8::1": Reason.REFUSED,
     }
 
 
@@ -145,7 +143,6 @@ def test_one_endpoint_for_two_keys_serves_the_first_and_fails_the_second(outside
     client.step()
     assert client.reasons() == {Reason.ENDPOINT_IN_USE}
 
-    client.transport.hang_up(liar)
     assert client.transport.send(server.key, MESH, b"M", b"still connected")
     assert until(lambda: server.messages, server, client)
 
@@ -189,34 +186,36 @@ def test_an_idle_connection_is_closed_and_one_that_is_used_is_not(outside: Outsi
     assert until(use, server, client)
     # On a busy machine, this process may be unable to use the connection for that long.
     rested = max(later - sooner for sooner, later in pairwise(used))
-    assert not client.told(ClosedIdle) or rested > limits.idle / 2
-    assert until(lambda: client.told(ClosedIdle), server, client)
+    assert not client.events_of(ClosedIdle) or rested > limits.idle / 2
+    assert until(lambda: client.events_of(ClosedIdle), server, client)
     assert until(lambda: server.count("connections-in") == 0, server, client)
     assert not client.transport.reaches(server.key)
+    assert not server.transport.reaches(client.key)
+    assert client.deadline is None
 
 
 def test_an_unreachable_key_is_no_longer_dialled_when_nothing_asks_for_it(outside: Outside) -> None:
     client = outside.node(Limits(idle=0.5, retry_first=0.02, retry_max=0.1))
     client.transport.dial(bytes(32), (Endpoint(HOST, free_port()),), time.monotonic())
 
-    assert until(lambda: len(client.told(ConnectRefused)) >= 2, client)
+    assert until(lambda: len(client.refusals()) >= 2, client)
     assert until(lambda: client.count("dialled") == 0, client)
-    assert client.transport.next_deadline() is None
+    assert client.deadline is None
 
 
 def test_dialling_again_out_of_turn_waits_for_nothing_and_changes_no_turn(outside: Outside) -> None:
     client = outside.node(Limits(retry_first=50.0, retry_max=50.0))
     first, second = Endpoint(HOST, free_port()), Endpoint(HOST, free_port())
     client.transport.dial(bytes(32), (first, second), time.monotonic())
-    assert until(lambda: client.events == [ConnectRefused(bytes(32), first)], client)
+    assert until(lambda: client.refusals() == [first], client)
 
-    again = client.transport.next_deadline()
+    again = client.deadline
     assert client.transport.redial(bytes(32), (first, second), first, time.monotonic()) == (first, second)
-    assert until(lambda: client.events == [ConnectRefused(bytes(32), first)] * 2, client)
+    assert until(lambda: client.refusals() == [first, first], client)
     assert again is not None
-    assert until(lambda: (client.transport.next_deadline() or 0.0) >= again, client)
+    assert until(lambda: (client.deadline or 0.0) >= again, client)
     client.transport.redial(bytes(32), (first, second), None, time.monotonic())
-    assert until(lambda: client.events[2:] == [ConnectRefused(bytes(32), second)], client)
+    assert until(lambda: client.refusals() == [first, first, second], client)
 
 
 def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_connected_with(
@@ -228,7 +227,7 @@ def test_a_host_that_does_not_answer_is_given_up_before_one_that_lets_itself_be_
 
     assert until(lambda: client.events, client)
     assert client.events == [ConnectFailed(bytes(32), hole, Reason.UNREACHABLE)]
-    assert until(lambda: (client.transport.next_deadline() or 0.0) > time.monotonic() + 20.0, client)
+    assert until(lambda: (client.deadline or 0.0) > time.monotonic() + 20.0, client)
 
 
 def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outside) -> None:
@@ -236,8 +235,8 @@ def test_the_end_of_a_members_last_inbound_connection_is_reported(outside: Outsi
     assert until(lambda: server.transport.reaches(client.key), server, client)
     client.transport.close()
 
-    assert until(lambda: server.told(InboundClosed), server)
-    assert server.told(InboundClosed) == [InboundClosed(client.key)]
+    assert until(lambda: server.events_of(InboundClosed), server)
+    assert server.events_of(InboundClosed) == [InboundClosed(client.key)]
     assert not server.transport.reaches(client.key)
 
 
@@ -245,8 +244,8 @@ def test_a_connection_that_this_node_cuts_is_not_reported_as_closed(outside: Out
     server, guest = outside.node(Limits(guest_seconds=0.3)), outside.node(Limits(retry_first=50.0, retry_max=50.0))
     guest.dial(server)
 
-    assert until(lambda: guest.told(Disconnected) and server.count("connections-in") == 0, server, guest)
-    assert not server.told(InboundClosed)
+    assert until(lambda: guest.events_of(Disconnected) and server.count("connections-in") == 0, server, guest)
+    assert not server.events_of(InboundClosed)
 
 
 @pytest.mark.parametrize("host", [HOST, "::1"])
@@ -254,14 +253,14 @@ def test_connections_from_an_address_that_this_host_has_lost_are_made_anew_at_on
     server, client = outside.node(), outside.node()
     server.transport.admit(frozenset({client.key}))
     client.dial(server, host)
-    assert until(lambda: server.transport.reaches(client.key) and client.told(Connected), server, client)
+    assert until(lambda: server.transport.reaches(client.key) and client.events_of(Connected), server, client)
     client.transport.addresses_lost({"192.0.2.1"}, time.monotonic())
     assert client.transport.reaches(server.key), "that was another one"
     client.transport.addresses_lost({host}, time.monotonic())
     assert not client.transport.reaches(server.key)
 
-    assert until(lambda: len(client.told(Connected)) == 2, server, client)
-    assert len(client.told(Disconnected)) == 1
+    assert until(lambda: len(client.events_of(Connected)) == 2, server, client)
+    assert len(client.events_of(Disconnected)) == 1
 
 
 def test_an_inbound_connection_to_a_lost_address_is_no_longer_used(outside: Outside) -> None:
@@ -270,8 +269,8 @@ def test_an_inbound_connection_to_a_lost_address_is_no_longer_used(outside: Outs
     server.transport.addresses_lost({HOST}, time.monotonic())
     assert not server.transport.reaches(client.key)
 
-    assert until(lambda: server.told(InboundClosed) and len(client.told(Connected)) == 2, server, client)
-    assert server.told(InboundClosed) == [InboundClosed(client.key)]
+    assert until(lambda: server.events_of(InboundClosed) and len(client.events_of(Connected)) == 2, server, client)
+    assert server.events_of(InboundClosed) == [InboundClosed(client.key)]
 
 
 def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) -> None:
@@ -279,21 +278,11 @@ def test_a_node_that_has_moved_is_dialled_at_its_new_endpoint(outside: Outside) 
     before, after = outside.node(curve=curve), outside.node(curve=curve)
     client = outside.node()
     client.dial(before)
-    assert until(lambda: client.told(Connected), before, client)
+    assert until(lambda: client.events_of(Connected), before, client)
     client.transport.moved(before.key, (before.at(), after.at()), time.monotonic())
     assert client.transport.reaches(before.key), "it is still there too"
     client.transport.moved(before.key, (after.at(),), time.monotonic())
     assert not client.transport.reaches(before.key)
 
-    assert until(lambda: len(client.told(Connected)) == 2, before, after, client)
-    assert client.told(Connected)[-1] == Connected(after.key, after.at())
-
-
-def test_hanging_up_ends_the_connection_and_the_other_side_forgets_it(outside: Outside) -> None:
-    server, client = outside.pair()
-    client.transport.hang_up(server.key)
-
-    assert until(lambda: server.count("connections-in") == 0, server, client)
-    assert until(lambda: not server.transport.send(client.key, MESH, b"M", b"x"), server, client)
-    assert not server.transport.reaches(client.key)
-    assert client.transport.next_deadline() is None
+    assert until(lambda: len(client.events_of(Connected)) == 2, before, after, client)
+    assert client.events_of(Connected)[-1] == Connected(after.key, after.at())

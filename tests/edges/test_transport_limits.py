@@ -8,6 +8,7 @@ import resource
 import socket
 import subprocess
 import sys
+import time
 from contextlib import ExitStack, closing
 from dataclasses import replace
 
@@ -15,9 +16,12 @@ import pytest
 import zmq
 
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.events import AcceptPaused, Connected, SilentFlood
+from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD
+from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
 from smeg.edges.gossip.routers import Limits
+from smeg.messages import Alarm, AlarmOver
+from smeg.schedule import Schedule
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
 
 
@@ -138,8 +142,10 @@ def test_silent_connections_of_one_address_keep_neither_guests_nor_members_out(o
     assert until(lambda: len(server.messages) == 2, server)
     elsewhere.settimeout(0.01)
     assert not drained(elsewhere)
-    (crowded,) = server.told(SilentFlood)
+    (crowded,) = server.events_of(Alarm)
     assert "127.0.0.1 " in crowded.problem.message
+    server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
+    assert server.events_of(AlarmOver) == [AlarmOver("", crowded.problem.code)]
 
 
 @pytest.mark.parametrize("files", [64, 1024, 4096, 65536])
@@ -180,7 +186,7 @@ def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outsi
         for caller in callers:
             caller.setblocking(False)
             caller.connect_ex(server_address(server))
-        assert until(lambda: server.told(AcceptPaused), server)
+        assert until(lambda: server.events_of(Alarm), server)
         assert any(rests(server) for _ in range(50)), "it spins"
         for filler in fillers:
             os.close(filler)
@@ -189,7 +195,8 @@ def test_when_descriptors_run_out_accepting_pauses_and_comes_back(outside: Outsi
         for caller in callers:
             caller.close()
     client.dial(server)
-    assert until(lambda: client.told(Connected), server, client)
+    assert until(lambda: client.events_of(Connected), server, client)
+    assert server.events_of(AlarmOver)[-1] == AlarmOver("", "accept-failed")
 
 
 def rests(server: Node) -> bool:
@@ -254,9 +261,9 @@ def test_the_connection_of_a_former_member_has_the_timeout_of_a_guest() -> None:
         connections.authenticated(one.fileno(), b"evicted", b"link", frozenset({b"evicted"}))
         for now in range(100):
             connections.set_members(frozenset({b"evicted"}))
-            connections.sweep(float(now))
+            connections.sweep(Schedule(float(now)))
         connections.set_members(frozenset())
-        connections.sweep(105.0)
+        connections.sweep(Schedule(105.0))
         assert connections.cuts == 0
-        connections.sweep(115.0)
+        connections.sweep(Schedule(115.0))
         assert connections.cuts == 1

@@ -18,6 +18,7 @@ from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip.events import Connected, ConnectFailed, Event, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
+from smeg.schedule import act_until_settled
 
 MESH = "abcdefgh234567"
 QUICK = Limits(handshake=0.5, answer=1.0, retry_first=0.02, retry_max=0.2, retry_max_if_accepted=0.2)
@@ -33,6 +34,8 @@ class Node:
         self.transport = Transport(self.curve, address, port, limits, random.Random(1))
         self.messages: list[Inbound] = []
         self.events: list[Event] = []
+        self.deadline: float | None = None
+        """As of the last step."""
 
     def at(self, host: str = HOST) -> Endpoint:
         return Endpoint(host, self.transport.port)
@@ -43,18 +46,24 @@ class Node:
     def count(self, name: str) -> int:
         return self.transport.counters().get(name, 0)
 
-    def told(self, kind: type[Event]) -> list[Event]:
+    def events_of(self, kind: type[Event]) -> list[Event]:
         return [event for event in self.events if isinstance(event, kind)]
 
     def reasons(self) -> set[Reason]:
         return {event.reason for event in self.events if isinstance(event, ConnectFailed)}
 
-    def step(self) -> None:
-        now = time.monotonic()
+    def refusals(self) -> list[Endpoint]:
+        return [
+            each.endpoint for each in self.events if isinstance(each, ConnectFailed) and each.reason is Reason.REFUSED
+        ]
+
+    def step(self, now: float | None = None) -> None:
+        now = now or time.monotonic()
         batch = self.transport.receive(now)
         self.messages += batch.messages
         self.events += batch.events
-        self.events += self.transport.tick(now)
+        events, self.deadline = act_until_settled(self.transport.act, now)
+        self.events += events
 
 
 def until(condition: Callable[[], object], *nodes: Node, seconds: float = 20.0) -> bool:
@@ -93,7 +102,7 @@ class Outside:
         for node in (server, client):
             node.transport.admit(frozenset({server.key, client.key}))
         client.dial(server)
-        assert until(lambda: client.told(Connected), server, client)
+        assert until(lambda: client.events_of(Connected), server, client)
         return server, client
 
     def foreign(self) -> zmq.Socket[bytes]:

@@ -15,6 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
 from smeg.membership.switchboard import Switchboard
+from smeg.schedule import Schedule
 from tests.actors.test_watched_links import CLIENT, HOME, PEER, REFUSED, SILENT, members
 from tests.builders import Node
 
@@ -32,6 +33,12 @@ def core(*endpoints: Endpoint, node: Node = PEER) -> WatchedLinks:
     return watching
 
 
+def next_redial(made: WatchedLinks) -> float | None:
+    schedule = Schedule(0.0)
+    assert made.due(schedule) == []
+    return schedule.deadline
+
+
 def outcomes(made: WatchedLinks, *tried: tuple[Endpoint, Outcome]) -> list[Message]:
     return [message for endpoint, outcome in tried for message in made.attempt_failed(KEY, endpoint, outcome, 10.0)]
 
@@ -43,7 +50,7 @@ def disconnected(*endpoints: Endpoint, reached: Endpoint | None = None) -> Watch
     if reached is not None:
         made.connected(KEY, reached)
     made.disconnected(KEY, 10.0)
-    assert made.due(10.0) == [Redial(KEY, endpoints, reached)]
+    assert made.due(Schedule(10.0)) == [Redial(KEY, endpoints, reached)]
     made.set_dialled_endpoints(KEY, endpoints)
     return made
 
@@ -90,7 +97,7 @@ def test_a_refusal_at_the_former_endpoint_of_a_member_is_no_evidence() -> None:
     made = core(A)
     made.connected(KEY, B)
     made.disconnected(KEY, 10.0)
-    made.due(10.0)
+    made.due(Schedule(10.0))
     made.set_dialled_endpoints(KEY, (A,))
     assert outcomes(made, (B, Outcome.REFUSED)) == []
     assert outcomes(made, (A, Outcome.REFUSED)) == [REFUSED]
@@ -100,7 +107,7 @@ def test_a_refusal_is_no_evidence_while_there_is_another_connection() -> None:
     made = disconnected(A, reached=A)
     made.reached(KEY)
     assert outcomes(made, (A, Outcome.REFUSED)) == []
-    assert made.next_deadline() is None
+    assert next_redial(made) is None
 
 
 def test_a_restored_connection_is_reported_once() -> None:
@@ -123,9 +130,9 @@ def test_a_lost_member_is_dialled_every_second_or_two() -> None:
     made = core(A)
     made.disconnected(KEY, 10.0)
     times = list[float]()
-    while (due := made.next_deadline()) is not None and len(times) < 6:
-        assert made.due(due - 0.01) == []
-        assert len(made.due(due)) == 1
+    while (due := next_redial(made)) is not None and len(times) < 6:
+        assert made.due(Schedule(due - 0.01)) == []
+        assert len(made.due(Schedule(due))) == 1
         times.append(due)
     assert len(times) == 6
     assert all((1.0 <= later - earlier <= 2.0 for earlier, later in pairwise(times)))
@@ -137,7 +144,7 @@ def test_a_member_that_drops_every_connection_is_not_dialled_in_a_tight_loop() -
     made.disconnected(KEY, 10.0)
     for step in range(60):
         now = 10.0 + step / 20
-        if made.due(now):
+        if made.due(Schedule(now)):
             dialled += 1
             made.connected(KEY, A)
             made.disconnected(KEY, now + 0.049)
@@ -149,8 +156,8 @@ def seconds_until_refused() -> float:
     that end until a connection is refused."""
     made = disconnected(A, reached=A)
     made.attempt_failed(KEY, A, Outcome.ACCEPTED, 10.0)
-    while (now := made.next_deadline()) is not None:
-        assert made.due(now)
+    while (now := next_redial(made)) is not None:
+        assert made.due(Schedule(now))
         if made.attempt_failed(KEY, A, Outcome.ACCEPTED if now < 10.05 else Outcome.REFUSED, now):
             return now - 10.0
     raise AssertionError("it is not tried again")
@@ -166,15 +173,15 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
     made.disconnected(KEY, 10.0)
     now, waits = 10.0, list[float]()
     for _ in range(QUICK_RETRIES + 1):
-        assert made.due(now)
+        assert made.due(Schedule(now))
         assert made.attempt_failed(KEY, A, Outcome.ACCEPTED, now) == []
-        again = made.next_deadline()
+        again = next_redial(made)
         assert again is not None
         waits.append(again - now)
         now = again
     assert all(QUICK_RETRY[0] - 1e-06 <= wait <= QUICK_RETRY[1] + 1e-06 for wait in waits[:-1])
     assert waits[-1] >= RETRY[0] - 1e-06
-    made.due(now)
+    made.due(Schedule(now))
     assert made.attempt_failed(KEY, A, Outcome.REFUSED, now) == [REFUSED]
 
 
@@ -187,9 +194,9 @@ def test_a_member_that_is_no_longer_watched_is_not_dialled() -> None:
         made = core(A)
         made.disconnected(KEY, 10.0)
         end(made)
-        assert made.next_deadline() is None
+        assert next_redial(made) is None
         made.disconnected(KEY, 11.0)
-        assert not made.due(11.0)
+        assert not made.due(Schedule(11.0))
 
 
 def test_a_client_is_not_dialled_whatever_its_record_names() -> None:
@@ -197,6 +204,6 @@ def test_a_client_is_not_dialled_whatever_its_record_names() -> None:
     made = core(A, node=CLIENT)
     curve = x25519_public(CLIENT.curve)
     made.disconnected(curve, 10.0)
-    assert not made.due(10.0)
+    assert not made.due(Schedule(10.0))
     made.set_dialled_endpoints(curve, (A,))
     assert not made.attempt_failed(curve, A, Outcome.REFUSED, 10.0)

@@ -24,11 +24,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.listener import ANY
 from smeg.edges.gossip.sealed_beats import KEY, LARGEST, MAX_BEATS, NUMBER, name_of, number_of, seal, unseal
+from smeg.edges.system.sockets import underlay_socket
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_EVERY
-from smeg.model.device import MARK
+from smeg.messages import Channel
 from smeg.wire import Word, expect, pack
 
 MAX_SENDERS = 4096
@@ -66,7 +68,7 @@ class _Inbound:
     """seconds until the next offer."""
     newest: int = 0
     """The highest counter received so far."""
-    known: bytes = b""
+    contents: bytes = b""
     """The contents of the datagram with that counter."""
 
 
@@ -125,8 +127,8 @@ class BeatDatagrams:
     def offer(self, curve: bytes, at: tuple[str, int], now: float) -> list[bytes]:
         """A member's heartbeat came over a connection. Returns the messages that offer it to send datagrams, if it is
         time for an offer. `at` is the address and the port on which this daemon listens."""
-        known = self._offered.get(curve, b"")
-        before = self._inbound.get(known)
+        offered = self._offered.get(curve, b"")
+        before = self._inbound.get(offered)
         if before is not None and now < before.offered_at + before.wait:
             return []
         # The socket is not opened earlier, because this port may belong to a WireGuard interface. By now these have
@@ -135,7 +137,7 @@ class BeatDatagrams:
             return []
         wait = OFFER_FIRST_WAIT if before is None or before.newest else min(OFFER_MAX_WAIT, 2 * before.wait)
         if before is not None:
-            del self._inbound[known]
+            del self._inbound[offered]
         number = os.urandom(NUMBER)
         inbound = self._inbound[number] = _Inbound(curve, os.urandom(KEY), now, wait)
         self._offered[curve] = number
@@ -154,14 +156,14 @@ class BeatDatagrams:
                 self.counts["dropped-datagram"] += 1
                 continue
             try:
-                counter, known, beats = unseal(datagram, inbound.key, inbound.known)
+                counter, contents, beats = unseal(datagram, inbound.key, inbound.contents)
             except RemoteError:
                 self.counts["dropped-datagram"] += 1
                 continue
             if counter <= inbound.newest:
                 continue
-            inbound.newest, inbound.known = counter, known
-            self._count("in", datagram)
+            inbound.newest, inbound.contents = counter, contents
+            count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
             acknowledgement = pack(Word.BEAT_CAME, [counter.to_bytes(4, "big")]) if counter <= MAX_TRIALS else None
             found.append((inbound.curve, beats, acknowledgement))
         return found
@@ -243,12 +245,7 @@ class BeatDatagrams:
         # A datagram that cannot be sent is lost like any other.
         with suppress(OSError):
             self._send_socket.sendto(datagram, (host, endpoint.port))
-        self._count("out", datagram)
-
-    def _count(self, direction: str, datagram: bytes) -> None:
-        for kind in ("", ":heartbeat"):
-            self.counts[f"messages-{direction}{kind}"] += 1
-            self.counts[f"bytes-{direction}{kind}"] += len(datagram)
+        count_traffic(self.counts, "out", Channel.HEARTBEAT.value, len(datagram))
 
     # Sockets.
 
@@ -273,22 +270,19 @@ class BeatDatagrams:
 
 def _any_family() -> socket.socket:
     """A socket that sends to IPv6 and, by mapped addresses, to IPv4. If this host has no IPv6, the socket is for IPv4
-    only."""
+    only. Heartbeats show whether an exit is alive, so they must not go through it."""
     try:
-        made = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        made = underlay_socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     except OSError:
-        made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        made = underlay_socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     return made
 
 
 def _bound(address: str, port: int) -> socket.socket | None:
     """None if another program has the port. Then heartbeats go over connections."""
-    made = _any_family() if not address or ":" in address else socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    made = _any_family() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
     made.setblocking(False)
-    with suppress(PermissionError):
-        # Heartbeats show whether an exit is alive, so they must not go through it.
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
     try:
         made.bind((address, port))
     except OSError:

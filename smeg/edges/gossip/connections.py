@@ -11,7 +11,6 @@ Connections of guests that stay too long are cut, too. When there are too many c
 from __future__ import annotations
 
 import math
-import resource
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass
 
@@ -19,19 +18,14 @@ from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip,
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.silent_connections import SilentConnections
 from smeg.model.round_trip import RoundTrip
+from smeg.schedule import Schedule
 
-SWEEP = 0.25
+SWEEP_GUESTS_EVERY = 0.25
 """seconds between two checks of the connections that have not proved a member's key, while there are any."""
-SWEEP_ALL = 8 * SWEEP
-"""seconds between two checks of all connections. A check is left out if this process has grown by less than `GROWTH`
-bytes, because then no connection buffers much."""
-GROWTH = 2**20
-SWEEP_ALL_AT_LEAST = 60.0
-"""seconds after which all connections are checked in any case."""
-
-PAGE = resource.getpagesize()
+SWEEP_ALL_EVERY = 2.0
+"""seconds between two checks of all connections."""
 _HEARTBEATS = 64.0
-"""bytes a second that may arrive without being delivered: ZeroMQ's pings and pongs never are."""
+"""bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
 _LARGEST = 64 * 1024
 
 
@@ -73,11 +67,7 @@ class Connections:
         self._max_open = limits.max_inbound
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * _LARGEST
         self._limits = limits
-        self._next_sweep = 0.0
-        self._next_full_sweep = 0.0
-        self._forced_sweep_at = 0.0
-        self._least_memory = 0.0
-        """The least memory of this process, in bytes, since all connections were last checked."""
+        self._guests_swept_at = self._all_swept_at = -math.inf
         self.cuts = 0
         self.flooded_by = ""
         """The address whose silent connection was last cut because there were too many."""
@@ -107,7 +97,6 @@ class Connections:
         origin = source(descriptor)
         self._silent.add(descriptor, origin)
         self._non_members += 1
-        self._next_sweep = min(self._next_sweep, now + SWEEP)
         surplus = self._silent.surplus(origin)
         if surplus is None and len(self._open) > self._max_open:
             surplus, origin = self._silent.oldest_of_busiest()
@@ -174,21 +163,17 @@ class Connections:
         for connection in self._open.values():
             if connection.member and connection.curve not in members:
                 self._set_member(connection, False)
-                connection.since = self._next_sweep
+                connection.since = max(connection.since, self._guests_swept_at)
 
-    def next_deadline(self) -> float | None:
-        if not self._open:
-            return None
-        return self._next_sweep if self._non_members else self._next_full_sweep
-
-    def sweep(self, now: float) -> None:
-        """If a check is due, cut the connections that buffer too much, and those that stay too long without being a
-        member's."""
-        due = self.next_deadline()
-        if due is None or now < due:
+    def sweep(self, schedule: Schedule) -> None:
+        """Cut the connections that buffer too much, and those that stay too long without being a member's."""
+        now = schedule.now
+        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY)
+        if check_members:
+            self._all_swept_at = now
+        elif not (self._non_members and schedule.is_due(self._guests_swept_at + SWEEP_GUESTS_EVERY)):
             return
-        self._next_sweep = now + SWEEP
-        check_members = now >= self._next_full_sweep and self._should_check_all(now)
+        self._guests_swept_at = now
         for descriptor, connection in list(self._open.items()):
             if connection.member and not check_members:
                 continue
@@ -207,16 +192,6 @@ class Connections:
         stay = self._limits.guest_seconds
         return stay if connection.delivered else min(stay, self._limits.first_message_timeout(line))
 
-    def _should_check_all(self, now: float) -> bool:
-        """Whether to check all connections now: this process has grown, or the last check was long ago."""
-        self._next_full_sweep = now + SWEEP_ALL
-        size = _resident()
-        if size < self._least_memory + GROWTH and now < self._forced_sweep_at:
-            self._least_memory = min(self._least_memory, size)
-            return False
-        self._least_memory, self._forced_sweep_at = size, now + SWEEP_ALL_AT_LEAST
-        return True
-
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """This host has lost these addresses. End the connections to them, because nothing else reports that they are
         dead."""
@@ -230,12 +205,3 @@ class Connections:
             return
         self.cuts += 1
         end(descriptor)
-
-
-def _resident() -> float:
-    """The resident memory of this process in bytes, or infinity if the system does not tell it."""
-    try:
-        with open("/proc/self/statm", "rb") as sizes:
-            return int(sizes.read().split()[1]) * PAGE
-    except OSError:
-        return math.inf

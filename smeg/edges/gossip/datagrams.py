@@ -19,9 +19,10 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.window import Window
 from smeg.errors import RemoteError
 from smeg.messages.paths import LOCALHOST
+from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, Word, pack, unpack
 
-MOST_SERVED = 256
+MAX_SOCKETS = 256
 """members for which a daemon may have sockets at the same time."""
 SERVED_FOR = 180.0
 """seconds without a packet after which a socket is closed that was opened for another node. WireGuard's sessions last
@@ -47,11 +48,18 @@ class _MemberSocket:
     socket: socket.socket
     used_at: float
     begun: bool = False
+    """Whether this node has chosen TCP for the tunnel. Otherwise the member has."""
     ends_at: float | None = None
     window: Window = field(default_factory=Window)
 
+    @property
+    def expires_at(self) -> float | None:
+        if self.ends_at is not None or self.begun:
+            return self.ends_at
+        return self.used_at + SERVED_FOR
 
-class Datagrams:
+
+class TunnelSockets:
     """For one daemon. Belongs to one thread; times are monotonic seconds."""
 
     def __init__(self, send: Send) -> None:
@@ -71,14 +79,14 @@ class Datagrams:
         """Readable when WireGuard has sent something."""
         return self._epoll.fileno()
 
-    def listens(self, mesh: str, port: int) -> None:
+    def set_port(self, mesh: str, port: int) -> None:
         """This host's WireGuard listens on this port for this mesh."""
         self._ports[mesh] = port
         for (other, _), member_socket in self._member_sockets.items():
             if other == mesh:
                 member_socket.socket.connect((LOCALHOST, port))
 
-    def begin(self, mesh: str, members: Collection[NodeKey], now: float) -> None:
+    def set_members(self, mesh: str, members: Collection[NodeKey], now: float) -> None:
         """From now on WireGuard sends its packets for these members, and for no others, over the gossip connection."""
         for key in members:
             member_socket = self._socket_for(mesh, key, now)
@@ -121,7 +129,7 @@ class Datagrams:
         number, *packets = items
         if word is Word.TAKEN:
             if (mesh, key) in self._member_sockets:
-                self._member_sockets[mesh, key].window.taken(_NUMBER.unpack(number)[0], now)
+                self._member_sockets[mesh, key].window.acknowledged(_NUMBER.unpack(number)[0], now)
             return
         self._send(mesh, key, pack(Word.TAKEN, (number,)))
         member_socket = self._member_sockets.get((mesh, key))
@@ -137,9 +145,9 @@ class Datagrams:
             with suppress(OSError):
                 member_socket.socket.send(packet)
 
-    def changes(self, now: float) -> list[m.TcpTunnels]:
+    def changes(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close the sockets whose time has ended. Returns the state of each mesh in which something has changed."""
-        expired = [key for key, member_socket in self._member_sockets.items() if now >= _ends_at(member_socket)]
+        expired = [key for key, each in self._member_sockets.items() if schedule.is_due(each.expires_at)]
         for socket_key in expired:
             self._close(socket_key)
         if not self._changed:
@@ -153,12 +161,6 @@ class Datagrams:
                 self._reported[mesh] = report = m.TcpTunnels(mesh, before.version + 1, report.begun, report.served)
                 out.append(report)
         return out
-
-    def next_deadline(self) -> float | None:
-        return min(
-            (_ends_at(member_socket) for member_socket in self._member_sockets.values() if not member_socket.begun),
-            default=None,
-        )
 
     def close(self) -> None:
         for socket_key in list(self._member_sockets):
@@ -176,12 +178,12 @@ class Datagrams:
         """The socket of this member. It is made if necessary. Returns None if it cannot be made."""
         if (mesh, key) in self._member_sockets:
             return self._member_sockets[mesh, key]
-        if mesh not in self._ports or len(self._member_sockets) >= MOST_SERVED:
+        if mesh not in self._ports or len(self._member_sockets) >= MAX_SOCKETS:
             return None
         made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         try:
             made.bind((LOCALHOST, 0))
-            # A connected socket hears no other program on this host.
+            # A connected socket receives from no other program on this host.
             made.connect((LOCALHOST, self._ports[mesh]))
         except OSError:
             made.close()
@@ -197,12 +199,6 @@ class Datagrams:
         self._changed = True
         del self._by_descriptor[member_socket.socket.fileno()]
         member_socket.socket.close()
-
-
-def _ends_at(member_socket: _MemberSocket) -> float:
-    if member_socket.ends_at is not None:
-        return member_socket.ends_at
-    return float("inf") if member_socket.begun else member_socket.used_at + SERVED_FOR
 
 
 def _read(source: socket.socket) -> list[bytes]:

@@ -12,8 +12,9 @@ import struct
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from ipaddress import IPv6Address, ip_address
+from ipaddress import IPv4Address, IPv6Address
 
+from smeg.edges.system.sockets import parse_address
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 _TCP_INFO = 11
@@ -57,7 +58,7 @@ def own_address(descriptor: int) -> str:
     """This host's address on a connection. IPv4-mapped addresses are given as IPv4. Empty if the connection is over."""
     try:
         with _borrowed(descriptor) as connection:
-            return _host(connection.getsockname())
+            return str(_address(connection.getsockname()) or "")
     except OSError:
         return ""
 
@@ -67,12 +68,12 @@ def source(descriptor: int) -> str:
     over."""
     try:
         with _borrowed(descriptor) as connection:
-            address = ip_address(_host(connection.getpeername()))
-    except (OSError, ValueError):
+            address = _address(connection.getpeername())
+    except OSError:
         return ""
     if isinstance(address, IPv6Address):
         return f"{IPv6Address(int(address) >> _LINK_BITS << _LINK_BITS)}/{_LINK_BITS}"
-    return str(address)
+    return str(address or "")
 
 
 def set_user_timeout(descriptor: int, seconds: float) -> None:
@@ -87,11 +88,9 @@ def end(descriptor: int) -> None:
         connection.shutdown(socket.SHUT_RDWR)
 
 
-def _host(name: object) -> str:
-    """The address in the name of a socket. IPv4-mapped addresses are given as IPv4. Empty if the socket is now of
-    another family."""
-    host = str(name[0]) if isinstance(name, tuple) else ""
-    return host.partition("%")[0].removeprefix("::ffff:")
+def _address(name: object) -> IPv4Address | IPv6Address | None:
+    """The address in the name of a socket. None if the socket is now of another family."""
+    return parse_address(name[0]) if isinstance(name, tuple) and isinstance(name[0], str) else None
 
 
 @contextmanager

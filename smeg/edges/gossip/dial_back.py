@@ -23,15 +23,16 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.echo import Echo
-from smeg.model.device import MARK
+from smeg.edges.system.sockets import family_of, underlay_socket
+from smeg.schedule import Schedule
 
 MIN_TIMEOUT, MAX_TIMEOUT = 2.0, 25.0
 """seconds for an attempt. On a slow line it has as long as a handshake takes, but not longer than `MAX_TIMEOUT`."""
 EXCHANGES = HANDSHAKE + 1
 """round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
-KNOCK_EVERY = 0.4
+PROBE_EVERY = 0.4
 POLL_EVERY = 0.05
-"""`KNOCK_EVERY` is in seconds between two packets to one endpoint, `POLL_EVERY` in seconds between two checks for
+"""`PROBE_EVERY` is in seconds between two packets to one endpoint, `POLL_EVERY` in seconds between two checks for
 answers."""
 MAX_DIAL_BACKS = 8
 """attempts at the same time. Further requests get no answer."""
@@ -48,7 +49,7 @@ class DialBackAttempt:
     def __init__(self, own: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
         self._request = request
         self._deadline = now + max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(EXCHANGES)))
-        self._knock_at = now
+        self._probe_at = now
         self._entropy = os.urandom(ENTROPY)
         self._tcp = self._udp = False
         network, record = read_local_network(), request.member.record
@@ -64,7 +65,8 @@ class DialBackAttempt:
         self._ponged = False
         if not gossip.endpoints and self._echo is None:
             self._deadline = now
-        self._sockets = {family: _open(family) for family in {_family(endpoint) for endpoint in self._tunnels}}
+        families = {family_of(endpoint.host) for endpoint in self._tunnels}
+        self._sockets = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         # Without this reference the socket would be closed.
         dealer = self._dealer = self._context.socket(zmq.DEALER)
@@ -83,10 +85,10 @@ class DialBackAttempt:
         self._tcp |= any(True for _ in monitor_events(self._monitor, 16))
         self._udp |= any(map(self._answered, self._sockets.values()))
         self._ponged |= self._echo is not None and self._echo.answered()
-        if now >= self._knock_at:
-            self._knock_at = now + KNOCK_EVERY
+        if now >= self._probe_at:
+            self._probe_at = now + PROBE_EVERY
             if not self._udp:
-                self._knock()
+                self._send_handshakes()
             if self._echo is not None and not self._ponged:
                 self._echo.send()
         reached = self._tcp and self._udp
@@ -105,7 +107,7 @@ class DialBackAttempt:
             self._echo.close()
         self._context.destroy(linger=0)
 
-    def _knock(self) -> None:
+    def _send_handshakes(self) -> None:
         for endpoint in self._tunnels:
             key = self._request.member.certified.wireguard
             # Each packet has an ephemeral key of its own, but the same index.
@@ -113,7 +115,7 @@ class DialBackAttempt:
                 self._request.secret, key, time.time(), os.urandom(KEY_BYTES) + self._entropy[KEY_BYTES:]
             )
             with suppress(OSError):
-                self._sockets[_family(endpoint)].sendto(packet, (endpoint.host, endpoint.port))
+                self._sockets[family_of(endpoint.host)].sendto(packet, (endpoint.host, endpoint.port))
 
     def _answered(self, udp: socket.socket) -> bool:
         # Packets that are not answers are read and ignored. If a port is closed at the other end, `recv` raises an
@@ -137,18 +139,18 @@ class DialBacks:
         if len(self._open) < MAX_DIAL_BACKS:
             self._open.append(DialBackAttempt(self._own, request, resolve, now))
 
-    def poll(self, now: float) -> list[m.DialledBack]:
+    def poll(self, schedule: Schedule) -> list[m.DialledBack]:
+        """The results of the attempts that have ended."""
         found = []
         for attempt in list(self._open):
-            outcome = attempt.poll(now)
+            outcome = attempt.poll(schedule.now)
             if outcome is not None:
                 self._open.remove(attempt)
                 attempt.close()
                 found.append(outcome)
+        if self._open:
+            schedule.wake_at(schedule.now + POLL_EVERY)
         return found
-
-    def next_deadline(self, now: float) -> float | None:
-        return now + POLL_EVERY if self._open else None
 
     def close(self) -> None:
         while self._open:
@@ -158,15 +160,3 @@ class DialBacks:
 def _resolved(endpoints: Iterable[Endpoint], resolve: Resolve, now: float) -> list[Endpoint]:
     """Replace names by their addresses. Names without a known address stay as they are."""
     return [found for endpoint in endpoints for found in resolve((endpoint,), now) or (endpoint,)]
-
-
-def _family(endpoint: Endpoint) -> socket.AddressFamily:
-    return socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
-
-
-def _open(family: socket.AddressFamily) -> socket.socket:
-    udp = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-    # Marked like WireGuard's own packets, so that no tunnel carries them.
-    with suppress(PermissionError):
-        udp.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
-    return udp

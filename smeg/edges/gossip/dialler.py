@@ -21,7 +21,6 @@ from smeg.edges.gossip.events import (
     ClosedIdle,
     Connected,
     ConnectFailed,
-    ConnectRefused,
     Disconnected,
     Event,
     Reason,
@@ -32,6 +31,7 @@ from smeg.edges.gossip.routers import Limits, MonitorEvent, make_router, monitor
 from smeg.edges.gossip.targets import Attempt, Target, literal
 from smeg.errors import RemoteError
 from smeg.model.round_trip import RoundTrip
+from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000
 """milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
@@ -49,10 +49,15 @@ _WATCHED = (
 
 
 class Dialler:
-    """All connections that this node makes. Events are collected in `events`, which the owner empties."""
+    """All connections that this node makes. Events are appended to `events`."""
 
     def __init__(
-        self, context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits, rng: random.Random
+        self,
+        context: zmq.Context[zmq.Socket[bytes]],
+        curve: Secret,
+        limits: Limits,
+        rng: random.Random,
+        events: list[Event],
     ) -> None:
         self._limits = limits
         self._unacknowledged = limits.unacknowledged
@@ -61,9 +66,7 @@ class Dialler:
         self._by_routing_id: dict[bytes, Target] = {}
         self._by_address: dict[str, Target] = {}
         self._numbers = count(1)
-        self._next_deadline: float | None = None
-        """Nothing is due before this time. Changes may leave it too early, and `tick` makes it exact."""
-        self.events: list[Event] = []
+        self._events = events
         self.socket = make_router(context, curve, limits)
         self.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER)
         # The socket monitor reports no errno. With this option ECONNREFUSED can still be recognised, because after all
@@ -94,9 +97,9 @@ class Dialler:
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Keep a connection to `curve` from now on. If it is dialled already, new endpoints are used from the next
         attempt on."""
-        known = curve in self._targets
+        is_dialled = curve in self._targets
         target = self._target(curve, endpoints, now)
-        if target is not None and not known:
+        if target is not None and not is_dialled:
             self._try_next(target, now)
 
     def redial(
@@ -146,13 +149,6 @@ class Dialler:
             if target.attempt is not None and target.attempt.answered_at is not None:
                 self._reconnect(target, target.attempt, now)
 
-    def hang_up(self, curve: bytes) -> None:
-        """Close the connection to `curve`, and stop dialling it."""
-        if target := self._targets.pop(curve, None):
-            self._end(target)
-        if not self._targets:
-            self._next_deadline = None
-
     def _target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
         """The target for `curve`, with those of the endpoints that can be used. It is made if necessary. Returns None
         if it cannot be made."""
@@ -161,7 +157,7 @@ class Dialler:
             if address := literal(endpoint):
                 usable.append(address)
             else:
-                self.events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
+                self._events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
         distinct = tuple(dict.fromkeys(usable))
         target = self._targets.get(curve)
         if target is not None:
@@ -170,9 +166,8 @@ class Dialler:
                 target.endpoints = distinct
                 target.position = -1 if target.attempt and not target.attempt.out_of_turn else 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.retry_first))
-                self._wake_at(target.retry_at)
         elif distinct and len(self._targets) >= self._limits.max_outbound:
-            self.events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
+            self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
         elif distinct:
             target = self._targets[curve] = Target(curve, distinct, retry_at=now, wanted_at=now)
         return target
@@ -200,8 +195,7 @@ class Dialler:
                 # By now the kernel has measured several round trips.
                 target.line = round_trip(target.attempt.descriptor)
                 set_user_timeout(target.attempt.descriptor, max(self._unacknowledged, target.line.time_for(2)))
-            self._wake_at(target.deadline(self._limits))
-            self.events.append(Connected(target.curve, target.attempt.endpoint))
+            self._events.append(Connected(target.curve, target.attempt.endpoint))
 
     def used(self, routing_id: bytes, now: float) -> None:
         if (target := self._by_routing_id.get(routing_id)) and target.attempt:
@@ -225,13 +219,11 @@ class Dialler:
                 attempt.descriptor, attempt.connected_at = event.value, now
                 attempt.line = target.line = round_trip(event.value)
                 target.was_accepted = True
-                self._wake_at(attempt.deadline(self._limits))
-                self.events.append(TcpConnected(target.curve, attempt.line))
+                self._events.append(TcpConnected(target.curve, attempt.line))
             case zmq.EVENT_HANDSHAKE_SUCCEEDED:
                 attempt.handshake_done = True
             case zmq.EVENT_CLOSED if attempt.begun and attempt.descriptor is None:
                 attempt.failed_at = now
-                self._wake_at(attempt.deadline(self._limits))
             case zmq.EVENT_CONNECT_RETRIED if attempt.failed_at is not None:
                 self._fail(target, attempt, Reason.UNREACHABLE, now)
             case zmq.EVENT_DISCONNECTED if attempt.descriptor == event.value:
@@ -248,37 +240,27 @@ class Dialler:
                 silent = now - attempt.connected_at >= self._limits.handshake / 2
                 self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if silent else Reason.NO_HANDSHAKE, now)
 
-    def tick(self, now: float) -> None:
+    def act(self, schedule: Schedule) -> None:
         """Start attempts that are due, give up those that were not answered, and close idle connections."""
-        if self._next_deadline is None or now < self._next_deadline:
+        if not any(schedule.is_due(target.deadline(self._limits)) for target in self._targets.values()):
             return
         # If this call is late, the monitor may have had the awaited events for long.
-        self.read_monitor(now)
+        self.read_monitor(schedule.now)
         for target in list(self._targets.values()):
-            if now >= target.deadline(self._limits):
-                self._act(target, now)
-        self._next_deadline = min((target.deadline(self._limits) for target in self._targets.values()), default=None)
+            if schedule.is_due(target.deadline(self._limits)):
+                self._time_out(target, schedule.now)
 
-    def _act(self, target: Target, now: float) -> None:
+    def _time_out(self, target: Target, now: float) -> None:
         attempt = target.attempt
         if attempt is not None and attempt.answered_at is not None:
-            self.events.append(ClosedIdle(target.curve, attempt.endpoint))
-            self.hang_up(target.curve)
-        elif attempt is not None and attempt.failed_at is not None:
-            self._retry_later(target, attempt, ConnectRefused(target.curve, attempt.endpoint), now)
+            self._events.append(ClosedIdle(target.curve, attempt.endpoint))
+            self._end(self._targets.pop(target.curve))
         elif attempt is not None:
             self._fail(target, attempt, attempt.timeout_reason(), now)
         elif now >= target.wanted_at + self._limits.idle:
-            self.hang_up(target.curve)
+            del self._targets[target.curve]
         else:
             self._try_next(target, now)
-
-    def next_deadline(self) -> float | None:
-        """Never later than the time at which `tick` has something to do, but sometimes earlier."""
-        return self._next_deadline
-
-    def _wake_at(self, at: float) -> None:
-        self._next_deadline = at if self._next_deadline is None else min(self._next_deadline, at)
 
     def _try_next(self, target: Target, now: float) -> None:
         self._try(target, self._attempt(target.next_endpoint, target, now), now)
@@ -303,7 +285,6 @@ class Dialler:
             self._fail(target, attempt, Reason.BAD_ENDPOINT, now)
             return
         target.attempt = attempt
-        self._wake_at(target.deadline(self._limits))
         self._by_routing_id[attempt.routing_id] = self._by_address[attempt.address] = target
         with contextlib.suppress(zmq.ZMQError):
             self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
@@ -313,11 +294,10 @@ class Dialler:
 
     def _retry_later(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
         """End the attempt and go on to the next endpoint, or wait when all of them have been tried."""
-        self.events.append(event)
+        self._events.append(event)
         self._end(target)
         if attempt.out_of_turn:
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.retry_first))
-            self._wake_at(target.retry_at)
             return
         target.position += 1
         target.failures += 1
@@ -328,7 +308,6 @@ class Dialler:
             wait = min(longest, wait * 2.0 ** min(rounds, 32))
             target.was_accepted = False
         target.retry_at = now + self._jittered(wait)
-        self._wake_at(target.retry_at)
 
     def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
         """Try the same endpoint again. The wait is short if the connection had lasted for long."""

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from smeg.documents.endpoints import Endpoint
-from smeg.errors import Problem
+from smeg.messages import Alarm, AlarmOver
 from smeg.model.round_trip import RoundTrip
 
 
@@ -15,6 +15,8 @@ class Reason(StrEnum):
 
     UNREACHABLE = "unreachable"
     """No TCP connection was made in time."""
+    REFUSED = "connection refused: nobody listens there"
+    """So the host is up, but its daemon is not. This is not proof: a firewall in front of the host may refuse."""
     CLOSED = "connection closed"
     NO_HANDSHAKE = "not this node, or not smegmesh"
     """The host accepts connections, but the program there holds another key or speaks another protocol."""
@@ -86,41 +88,6 @@ class ConnectFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class ConnectRefused:
-    """The host reports that nothing listens on the port. So the host is up, but its daemon is not.
-
-    This is evidence, not proof: a firewall in front of the host may have sent the report.
-    """
-
-    curve: bytes
-    endpoint: Endpoint
-
-
-@dataclass(frozen=True, slots=True)
-class AcceptPaused:
-    """No connections are accepted at the moment."""
-
-    problem: Problem
-
-
-@dataclass(frozen=True, slots=True)
-class AcceptResumed:
-    """Connections are accepted again."""
-
-
-@dataclass(frozen=True, slots=True)
-class SilentFlood:
-    """One address holds so many silent connections to this node that the oldest are cut."""
-
-    problem: Problem
-
-
-@dataclass(frozen=True, slots=True)
-class SilentFloodOver:
-    """No address has held too many silent connections for a while."""
-
-
-@dataclass(frozen=True, slots=True)
 class AddressReported:
     """The holder of `curve`, which this node dialled, reports from which address it sees this node: 4 or 16 bytes."""
 
@@ -136,10 +103,7 @@ Event = (
     | InboundClosed
     | ClosedIdle
     | ConnectFailed
-    | ConnectRefused
-    | AcceptPaused
-    | AcceptResumed
-    | SilentFlood
-    | SilentFloodOver
     | AddressReported
+    | Alarm
+    | AlarmOver
 )

@@ -8,10 +8,11 @@ does not know the sender of a message.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import IPv6Address, ip_address
 
+from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
 from smeg.messages import Channel
 
@@ -52,17 +53,15 @@ class Frames:
 def hello_answer(peer: str) -> list[bytes]:
     """The answer to a hello that came from `peer`, an address as text. If that is not an address, the payload is
     empty."""
-    try:
-        address = ip_address(peer.partition("%")[0])
-    except ValueError:
-        return [b"", HELLO_ANSWER, b""]
-    mapped = address.ipv4_mapped if isinstance(address, IPv6Address) else None
-    return [b"", HELLO_ANSWER, (mapped or address).packed]
+    address = parse_address(peer)
+    return [b"", HELLO_ANSWER, address.packed if address is not None else b""]
 
 
-def kind_of(channel: bytes) -> str:
-    """The name under which the messages of a channel are counted."""
-    return _KINDS.get(channel, "other")
+def count_traffic(counts: Counter[str], direction: str, channel: bytes, size: int, messages: int = 1) -> None:
+    """Count messages with `size` bytes each, in total and for their channel. `direction` is `in` or `out`."""
+    for name in (direction, f"{direction}:{_KINDS.get(channel, 'other')}"):
+        counts[f"messages-{name}"] += messages
+        counts[f"bytes-{name}"] += messages * size
 
 
 def parse(parts: Sequence[bytes]) -> Frames:

@@ -18,14 +18,21 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
+from smeg.edges.gossip.events import Event
 from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
 from smeg.errors import LocalError, Problem
+from smeg.messages import Alarm, AlarmOver
+from smeg.schedule import Schedule
 
 ANY = "*"
 SEGMENT = 1220
 """bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
 links silently drop larger ones, and then a connection would stand still until each side thinks that the other is
 dead."""
+SILENT_FLOOD = "silent-connections"
+"""The code of the alarm that one address holds too many silent connections."""
+SILENT_FLOOD_SHOWN_FOR = 60.0
+"""seconds for which the alarm lasts after the last such connection was cut."""
 _WATCHED = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -39,14 +46,24 @@ _NO_IPV6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL, errno.ENODEV, err
 
 class Listener:
     """Bound on construction. `address` is a literal address, or `*` for all IPv4 and IPv6 addresses. With `port` 0 a
-    free port is taken.
+    free port is taken. Alarms are appended to `events`.
 
     Raises `LocalError` with code `port-in-use`, `address-not-here`, `port-forbidden` or `cannot-listen`.
     """
 
     def __init__(
-        self, context: zmq.Context[zmq.Socket[bytes]], curve: Secret, address: str, port: int, limits: Limits
+        self,
+        context: zmq.Context[zmq.Socket[bytes]],
+        curve: Secret,
+        address: str,
+        port: int,
+        limits: Limits,
+        events: list[Event],
     ) -> None:
+        self._events = events
+        self._pause_alarms: set[str] = set()
+        """The codes of the problems that keep connections from being accepted."""
+        self._is_flooded = False
         self._limits = limits
         self.connections = Connections(limits)
         self.counts: Counter[str] = Counter()
@@ -74,14 +91,12 @@ class Listener:
         """Listen on this address and port from now on. Connections stay. Raises `LocalError`, and then nothing has
         changed."""
         before, self._bound = self._bound, self._bind(address, port)
-        if not self.is_paused:
+        if self._paused_until is None:
             self.socket.unbind(before)
-        self._paused_until = None
+        self._resume()
         self.port = int(self._bound.rpartition(":")[2])
 
-    def read_monitor(self, now: float) -> Problem | None:
-        """Read the events of the monitor. Returns a problem if no connections are accepted from now on."""
-        problem = None
+    def read_monitor(self, now: float) -> None:
         for event in monitor_events(self.monitor, self._limits.batch * 4):
             match event.kind:
                 case zmq.EVENT_LISTENING:
@@ -92,46 +107,49 @@ class Listener:
                     self.connections.closed(event.value)
                 case zmq.EVENT_ACCEPT_FAILED:
                     self.counts["accept-failed"] += 1
-                    problem = self._stop_accepting(now, event.value) or problem
+                    self._stop_accepting(now, event.value)
                 case _:
                     self.counts["handshake-failed"] += 1
-        return problem
 
-    def _stop_accepting(self, now: float, number: int) -> Problem | None:
-        if self._paused_until is not None:
-            return None
+    def _stop_accepting(self, now: float, number: int) -> None:
+        if self._paused_until is None:
+            with contextlib.suppress(zmq.ZMQError):
+                self.socket.unbind(self._bound)
+            message = f"cannot accept connections on port {self.port}: {zmq.strerror(number)}"
+            self._pause(Problem("accept-failed", message, "raise the limit on open files; smeg-node keeps trying"), now)
+
+    def _pause(self, problem: Problem, now: float) -> None:
         self._paused_until = now + self._limits.accept_pause
-        with contextlib.suppress(zmq.ZMQError):
-            self.socket.unbind(self._bound)
-        return Problem(
-            "accept-failed",
-            f"cannot accept connections on port {self.port}: {zmq.strerror(number)}",
-            "raise the limit on open files; smeg-node keeps trying",
-        )
+        self._pause_alarms.add(problem.code)
+        self._events.append(Alarm("", problem))
 
-    @property
-    def is_paused(self) -> bool:
-        """Whether no connections are accepted at the moment."""
-        return self._paused_until is not None
-
-    def tick(self, now: float) -> Problem | None:
-        """Accept connections again when the pause is over, and cut those that misuse this node. Returns a problem if
-        binding fails."""
-        self.connections.sweep(now)
-        if self._paused_until is None or now < self._paused_until:
-            return None
-        try:
-            self.socket.bind(self._bound)
-        except zmq.ZMQError as error:
-            self._paused_until = now + self._limits.accept_pause
-            return _explained(error, self._bound, self.port).problem
+    def _resume(self) -> None:
         self._paused_until = None
-        return None
+        self._events += [AlarmOver("", code) for code in sorted(self._pause_alarms)]
+        self._pause_alarms.clear()
 
-    def next_deadline(self) -> float | None:
-        return min(
-            (at for at in (self._paused_until, self.connections.next_deadline()) if at is not None), default=None
-        )
+    def act(self, schedule: Schedule) -> None:
+        """Cut the connections that misuse this node, and accept connections again when a pause is over."""
+        self.connections.sweep(schedule)
+        self._report_flood(schedule)
+        if schedule.is_due(self._paused_until):
+            try:
+                self.socket.bind(self._bound)
+            except zmq.ZMQError as error:
+                self._pause(_explained(error, self._bound, self.port).problem, schedule.now)
+            else:
+                self._resume()
+
+    def _report_flood(self, schedule: Schedule) -> None:
+        source, ends_at = self.connections.flooded_by, self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
+        if not self._is_flooded and schedule.now < ends_at:
+            self._is_flooded = True
+            message = f"{source} holds many connections to port {self.port} and says nothing on them"
+            hint = "the oldest are closed, and others still get in; if you do not know that host, block it"
+            self._events.append(Alarm("", Problem(SILENT_FLOOD, message, hint)))
+        if self._is_flooded and schedule.is_due(ends_at):
+            self._is_flooded = False
+            self._events.append(AlarmOver("", SILENT_FLOOD))
 
 
 def _keep_packets_small(descriptor: int) -> None:

@@ -13,10 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.links import LocalNetworks, read_links
+from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
+from smeg.edges.system.sockets import parse_address
 from smeg.edges.system.underlay import leads_into_mesh, reachable
 from smeg.public_addresses import is_public
 
@@ -31,7 +32,7 @@ class LocalNetwork:
 
 
 def read_local_network() -> LocalNetwork:
-    return LocalNetwork(read_links(), reachable, leads_into_mesh)
+    return LocalNetwork(read_local_networks(), reachable, leads_into_mesh)
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,33 +50,35 @@ class ProvenEndpoints:
 def proven_endpoints(address: str, published: Iterable[Endpoint], network: LocalNetwork) -> ProvenEndpoints:
     """The endpoints in `published` that are at `address`, from which the member's connection comes. Names that are not
     resolved yet may lead anywhere."""
-    known, source = tuple(published), _parse(address)
+    candidates, source = tuple(published), parse_address(address)
     if source is None or not _is_other_host(source, network):
         return ProvenEndpoints((), False, False)
-    endpoints = tuple(endpoint for endpoint in known if _is_at(endpoint.host, source, network))
-    others = [endpoint for endpoint in known if endpoint not in endpoints]
+    endpoints = tuple(endpoint for endpoint in candidates if _is_at(endpoint.host, source, network))
+    others = [endpoint for endpoint in candidates if endpoint not in endpoints]
     if endpoints:
         # A host seldom connects by both IPv4 and IPv6. But a firewall that closes one of them closes the other, too.
         others = [endpoint for endpoint in others if not _is_other_family(endpoint.host, source)]
     unproven = any(_may_lead_to_member(endpoint, network) for endpoint in others)
     if not endpoints:
         # Behind a NAT, the member is in another network, even if its router is a neighbour of this host.
-        translated = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in known)
+        translated = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates)
         return ProvenEndpoints(tuple(translated), not unproven, True, str(source))
-    return ProvenEndpoints(endpoints, not unproven, not network.links.lead_to(str(source)))
+    return ProvenEndpoints(endpoints, not unproven, not network.links.is_on_link(str(source)))
 
 
 def _is_at(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     if host == str(source) or source.version == 4:
         return host == str(source)
-    beside = _parse(host)
+    address = parse_address(host)
     return (
-        beside is not None and _is_other_host(beside, network) and beside in IPv6Network((int(source) >> 64 << 64, 64))
+        address is not None
+        and _is_other_host(address, network)
+        and address in IPv6Network((int(source) >> 64 << 64, 64))
     )
 
 
 def _is_other_family(host: str, source: IPv4Address | IPv6Address) -> bool:
-    address = _parse(host)
+    address = parse_address(host)
     return address is not None and address.version != source.version
 
 
@@ -91,13 +94,4 @@ def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
 def _is_other_host(address: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     """Whether the address belongs to another host, and is not in a mesh."""
     useless = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
-    return not useless and not network.links.are_here(str(address)) and not network.in_mesh(str(address))
-
-
-def _parse(address: str) -> IPv4Address | IPv6Address | None:
-    """Parse an address. IPv4-mapped addresses become IPv4. Returns None if it is not an address."""
-    try:
-        found = ip_address(address.partition("%")[0])
-    except ValueError:
-        return None
-    return (found.ipv4_mapped if isinstance(found, IPv6Address) else None) or found
+    return not useless and not network.links.is_own(str(address)) and not network.in_mesh(str(address))

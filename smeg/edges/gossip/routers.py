@@ -80,9 +80,6 @@ class Limits:
     """Time for a handshake that this node begins. On a slow line it has more (`handshake_timeout`)."""
     longest_handshake: float = 30.0
     """The most time that any handshake has, however slow the line seems to be."""
-    heartbeat: float = 0.0
-    """Time between two pings that libzmq sends on each connection. Each ping wakes both daemons. 0 means no pings."""
-    heartbeat_timeout: float = 0.0
     keepalive: float = 120.0
     """Time without any data after which the kernel sends a keepalive probe. The node that was dialled waits
     `INBOUND_KEEPALIVE_FACTOR` times as long, because one of the two is enough."""
@@ -170,9 +167,6 @@ def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(limits.unacknowledged / 2)))
     # This option also counts while a connection is being made, when nothing is known of the line yet.
     socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
-    socket.setsockopt(zmq.HEARTBEAT_IVL, milliseconds(limits.heartbeat))
-    socket.setsockopt(zmq.HEARTBEAT_TIMEOUT, milliseconds(limits.heartbeat_timeout))
-    socket.setsockopt(zmq.HEARTBEAT_TTL, milliseconds(limits.heartbeat_timeout))
 
 
 def _make_ids_unpredictable() -> None:

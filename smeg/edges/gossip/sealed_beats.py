@@ -50,11 +50,11 @@ def number_of(datagram: bytes) -> bytes:
     return datagram[:NUMBER]
 
 
-def unseal(datagram: bytes, key: bytes, known: bytes = b"") -> tuple[int, bytes, list[tuple[bytes, bytes]]]:
-    """Returns the counter, the contents that are `known` from now on, and the heartbeats as they were sealed. Raises
-    `RemoteError`."""
+def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, bytes, list[tuple[bytes, bytes]]]:
+    """Returns the counter, the contents, and the heartbeats as they were sealed. `previous` are the contents of the
+    datagram before, which a brief one repeats. Raises `RemoteError`."""
     head, tag = datagram[: _HEAD.size], datagram[_HEAD.size : _HEAD.size + _TAG]
-    body = datagram[_HEAD.size + _TAG :] or known
+    body = datagram[_HEAD.size + _TAG :] or previous
     if len(tag) != _TAG or not body or len(body) % (_NAME + _BEAT) or len(datagram) > LARGEST:
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
     if not compare_digest(tag, _tag(key, head + body)):

@@ -13,7 +13,7 @@ import zmq
 
 from smeg.edges.gossip.budget import Budget
 from smeg.edges.gossip.dialler import Dialler
-from smeg.edges.gossip.frames import kind_of, pack
+from smeg.edges.gossip.frames import count_traffic, pack
 from smeg.edges.gossip.routers import Limits
 from smeg.errors import RemoteError
 
@@ -65,11 +65,7 @@ class Sender:
                 self._counts[f"dropped-{reason}"] += 1
             else:
                 sent += 1
-        kind = kind_of(channel)
-        self._counts["messages-out"] += sent
-        self._counts["bytes-out"] += sent * len(payload)
-        self._counts[f"messages-out:{kind}"] += sent
-        self._counts[f"bytes-out:{kind}"] += sent * len(payload)
+        count_traffic(self._counts, "out", channel, len(payload), sent)
         return sent
 
     def answer(self, routing_id: bytes, parts: Sequence[bytes]) -> None:

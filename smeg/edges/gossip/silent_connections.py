@@ -33,8 +33,8 @@ class SilentConnections:
 
     def surplus(self, source: str) -> int | None:
         """The connection to end if this address holds too many."""
-        known = self._by_source.get(source, {})
-        return next(iter(known)) if len(known) > self._max_per_source else None
+        connections = self._by_source.get(source, {})
+        return next(iter(connections)) if len(connections) > self._max_per_source else None
 
     def oldest_of_busiest(self) -> tuple[int, str]:
         """The connection to end if there are too many in total, and its source address. There has to be at least

@@ -49,6 +49,8 @@ class Attempt:
 
     def timeout_reason(self) -> Reason:
         """The reason to report if the attempt times out."""
+        if self.failed_at is not None:
+            return Reason.REFUSED
         if self.descriptor is None:
             return Reason.UNREACHABLE
         return Reason.NO_ANSWER if self.handshake_done else Reason.HANDSHAKE_TIMEOUT

@@ -24,14 +24,10 @@ from smeg.documents.keys import KEY_BYTES, Secret
 from smeg.edges.gossip.descriptors import round_trip
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.events import (
-    AcceptPaused,
-    AcceptResumed,
     AddressReported,
     Event,
     InboundClosed,
     InboundOpened,
-    SilentFlood,
-    SilentFloodOver,
 )
 from smeg.edges.gossip.frames import (
     DIAL_BACK,
@@ -39,8 +35,8 @@ from smeg.edges.gossip.frames import (
     HELLO_ANSWER,
     MESSAGE_OVERHEAD,
     Frames,
+    count_traffic,
     hello_answer,
-    kind_of,
     parse,
 )
 from smeg.edges.gossip.listener import Listener
@@ -49,13 +45,10 @@ from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
-from smeg.errors import LocalError, Problem, RemoteError
+from smeg.errors import LocalError, RemoteError
 from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.schedule import Schedule
 
-SILENT_FLOOD = "silent-connections"
-"""Code of the problem that one address holds too many silent connections."""
-SILENT_FLOOD_SHOWN_FOR = 60.0
-"""seconds for which this stays a problem after the last such connection was cut."""
 _ZAP_BATCH = 64
 
 
@@ -85,7 +78,7 @@ class Batch:
 
 
 class Transport:
-    """First `admit` the members. Then call `receive` when the descriptor is readable, and `tick` at `next_deadline`.
+    """First `admit` the members. Then call `receive` when the descriptor is readable, and `act` after any change.
 
     `curve` is this node's CURVE key. `address` is a literal address or `*`. With `port` 0 a free port is taken, which
     the attribute `port` then tells. Raises `LocalError` if it cannot listen. Times are monotonic seconds.
@@ -98,14 +91,13 @@ class Transport:
         self._policy = AccessPolicy(
             Allowance(limits.guests_rate, limits.guests_burst), limits.max_inbound, limits.max_inbound_for_guests
         )
-        self._is_flooded = False
         self._now = 0.0
-        """The time of the last `receive` or `tick`."""
+        """The time of the last `receive` or `act`."""
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         try:
             self._zap = ZapHandler(self._context, ZAP_DOMAIN, self._policy.decide)
-            self._listener = Listener(self._context, curve, address, port, limits)
-            self._dialler = Dialler(self._context, curve, limits, rng)
+            self._listener = Listener(self._context, curve, address, port, limits, self._events)
+            self._dialler = Dialler(self._context, curve, limits, rng, self._events)
         except BaseException:
             self._context.destroy(linger=0)
             raise
@@ -135,7 +127,7 @@ class Transport:
         self._listener.connections.set_members(members)
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Keep a connection to `curve` at one of `endpoints` until `hang_up`. Raises `LocalError` if `curve` is not a
+        """Keep a connection to `curve` at one of `endpoints` until it is idle. Raises `LocalError` if `curve` is not a
         key."""
         if len(curve) != KEY_BYTES:
             raise LocalError("bad-key", f"a CURVE key has {KEY_BYTES} bytes, this has {len(curve)}")
@@ -177,16 +169,12 @@ class Transport:
         """Accept connections at another address and port. Raises `LocalError`, and then nothing has changed."""
         self._listener.move(address, port)
         self.port = self._listener.port
+        self._mark_touched()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
         """Apply these limits to the time after which a dead connection is noticed, if this node made it."""
         self._dialler.set_keepalive(limits, now)
         self._poller.touched(self._dialler.monitor)
-        self._mark_touched()
-
-    def hang_up(self, curve: bytes) -> None:
-        """Close the connection that this node made to `curve`, and stop dialling it."""
-        self._dialler.hang_up(curve)
         self._mark_touched()
 
     def reaches(self, curve: bytes) -> bool:
@@ -227,37 +215,22 @@ class Transport:
             dialler.read_monitor(now)
             self._mark_touched()
         if dialler.socket in ready:
-            self._read_links(now, messages)
+            self._read_dialler(now, messages)
         return Batch(tuple(messages), self._take_events(), self.pending())
 
-    def tick(self, now: float) -> tuple[Event, ...]:
+    def act(self, schedule: Schedule) -> tuple[Event, ...]:
         """Do everything that is due: dial again, give up attempts, close connections, accept connections again."""
-        self._now = now
-        was_paused = self._listener.is_paused
-        if problem := self._listener.tick(now):
-            self._events.append(AcceptPaused(problem))
-        if was_paused and not self._listener.is_paused:
-            self._events.append(AcceptResumed())
-        self._report_flood(now)
-        self._dialler.tick(now)
-        self._poller.touched(self._dialler.monitor)
-        self._mark_touched()
+        self._now = schedule.now
+        self._listener.act(schedule)
+        self._dialler.act(schedule)
+        if schedule.acted:
+            self._poller.touched(self._dialler.monitor)
+            self._mark_touched()
         return self._take_events()
 
-    def _report_flood(self, now: float) -> None:
-        connections, before = self._listener.connections, self._is_flooded
-        self._is_flooded = now < connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
-        if self._is_flooded and not before:
-            message = f"{connections.flooded_by} holds many connections to port {self.port} and says nothing on them"
-            hint = "the oldest are closed, and others still get in; if you do not know that host, block it"
-            self._events.append(SilentFlood(Problem(SILENT_FLOOD, message, hint)))
-        elif before and not self._is_flooded:
-            self._events.append(SilentFloodOver())
-
-    def next_deadline(self) -> float | None:
-        """The time at which `tick` has to be called, if nothing happens before."""
-        deadlines = (self._listener.next_deadline(), self._dialler.next_deadline())
-        return min((at for at in deadlines if at is not None), default=None)
+    def tick(self, now: float) -> tuple[Event, ...]:
+        """`act`, for an owner that calls it at regular intervals."""
+        return self.act(Schedule(now))
 
     def lines(self) -> dict[bytes, RoundTrip]:
         """The current round-trip time to each key that has a connection."""
@@ -284,14 +257,12 @@ class Transport:
         self._poller.touched(self._listener.socket, self._dialler.socket)
 
     def _take_events(self) -> tuple[Event, ...]:
-        events = (*self._events, *self._dialler.events)
+        events = tuple(self._events)
         self._events.clear()
-        self._dialler.events.clear()
         return events
 
     def _read_listener_monitor(self, now: float) -> None:
-        if problem := self._listener.read_monitor(now):
-            self._events.append(AcceptPaused(problem))
+        self._listener.read_monitor(now)
         connections = self._listener.connections
         self._policy.active_connections = connections.active
         for ended in connections.ended:
@@ -329,7 +300,7 @@ class Transport:
             else:
                 self._pass_on(curve, frames, head, messages)
 
-    def _read_links(self, now: float, messages: list[Inbound]) -> None:
+    def _read_dialler(self, now: float, messages: list[Inbound]) -> None:
         socket, dialler = self._dialler.socket, self._dialler
         for _ in range(self._limits.batch):
             message = self._poller.take_message(socket)
@@ -353,11 +324,7 @@ class Transport:
                 self._pass_on(curve, frames, head, messages)
 
     def _pass_on(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound]) -> None:
-        kind = kind_of(frames.channel)
-        self._counts["messages-in"] += 1
-        self._counts["bytes-in"] += len(frames.payload)
-        self._counts[f"messages-in:{kind}"] += 1
-        self._counts[f"bytes-in:{kind}"] += len(frames.payload)
+        count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if frames.channel == DIAL_BACK:
             message = replace(message, address=peer_address(head), line=round_trip(int(head.get(zmq.SRCFD))))

@@ -57,7 +57,7 @@ class Window:
         self._unacknowledged.append(_Sent(self._number, size, now))
         self._bytes += size
 
-    def taken(self, number: int, now: float) -> None:
+    def acknowledged(self, number: int, now: float) -> None:
         """The message with this number has arrived, and so have all before it."""
         if not any(sent.number == number for sent in self._unacknowledged):
             return

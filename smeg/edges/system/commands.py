@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-PROGRAM_SECONDS = 5.0
+TIMEOUT = 5.0
 SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 """The PATH of ordinary users often lacks these folders, which have the administration tools."""
 
@@ -32,14 +32,14 @@ def found(program: str) -> str | None:
     return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
 
 
-def run(command: Sequence[str], given: str = "") -> Ran:
-    """Run a program to its end. `given` is its standard input."""
+def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Ran:
+    """Run a program to its end. `timeout` is in seconds."""
     path = found(command[0])
     if path is None:
         return Ran("", f"{command[0]} is not installed")
     try:
         done = subprocess.run(
-            [path, *command[1:]], input=given.encode(), capture_output=True, timeout=PROGRAM_SECONDS, check=False
+            [path, *command[1:]], input=stdin.encode(), capture_output=True, timeout=timeout, check=False
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return Ran("", str(error))

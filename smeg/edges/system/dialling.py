@@ -6,14 +6,13 @@ import errno
 import select
 import socket
 from collections.abc import Iterable
-from contextlib import suppress
 
 from smeg.config.values import PublicEndpoint
+from smeg.edges.system.sockets import underlay_socket
 
 
 class Dialling:
-    """`mark` is set as the firewall mark of the connections, if this process may do so. Then they do not go through one
-    of this host's own tunnels."""
+    """`mark` is the firewall mark that keeps the connections out of this host's own tunnels."""
 
     def __init__(self, targets: Iterable[PublicEndpoint], mark: int) -> None:
         self._sockets: list[socket.socket] = []
@@ -39,9 +38,7 @@ class Dialling:
         self._sockets.clear()
 
     def _dial(self, target: PublicEndpoint, mark: int) -> None:
-        one = socket.socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        with suppress(PermissionError):
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
+        one = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, mark)
         self._sockets.append(one)
         error = one.connect_ex((target.host, target.port or 0))
         if error != errno.EINPROGRESS:

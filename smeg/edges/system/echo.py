@@ -16,7 +16,7 @@ SELF_TEST = b"smeg"
 _REQUEST, _REPLY = 128, 129
 _HEAD = 8
 """bytes of the header. The data after it comes back in the reply."""
-_LARGEST = 1500
+_MAX_PACKET = 1500
 
 
 class Echo:
@@ -26,7 +26,7 @@ class Echo:
     def __init__(self, address: str, source: str = "::") -> None:
         """`source` is the address of this host from which the request is sent."""
         self._to = (address, 0)
-        self._question = SELF_TEST + os.urandom(12)
+        self._data = SELF_TEST + os.urandom(12)
         self.socket: socket.socket | None = None
         with suppress(OSError):
             self.socket = _open()
@@ -38,7 +38,7 @@ class Echo:
         with suppress(OSError):
             if self.socket is not None:
                 # The kernel fills in the checksum.
-                self.socket.sendto(bytes([_REQUEST, 0, 0, 0, 0, 0, 0, 1]) + self._question, self._to)
+                self.socket.sendto(bytes([_REQUEST, 0, 0, 0, 0, 0, 0, 1]) + self._data, self._to)
                 return True
         return False
 
@@ -46,11 +46,11 @@ class Echo:
         """Whether the reply has arrived. Never blocks."""
         while self.socket is not None:
             try:
-                answer = self.socket.recv(_LARGEST, socket.MSG_DONTWAIT)
+                answer = self.socket.recv(_MAX_PACKET, socket.MSG_DONTWAIT)
             except OSError:
                 return False
             # A raw socket also receives the replies to other programs.
-            if answer[0] == _REPLY and answer[_HEAD:] == self._question:
+            if answer[0] == _REPLY and answer[_HEAD:] == self._data:
                 return True
         return False
 

@@ -1,8 +1,8 @@
 """Keeps the packet filters of this host open for what it forwards for members of one mesh.
 
-A filter that drops what no rule accepts gets rules of ours at its beginning, and firewalld a policy. If a filter's own
-rules name the interface of the mesh, it is left alone: its owner has decided. Other programs reload their filters at
-any time, so `keep` has to be called again and again. It costs next to nothing while no filter has changed.
+A filter that drops what no rule accepts gets smegmesh's rules at its beginning, and firewalld a policy. If a filter's
+own rules name the interface of the mesh, it is left alone: its owner has decided. Other programs reload their filters
+at any time, so `keep` has to be called again and again. It costs next to nothing while no filter has changed.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import shlex
 import socket
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
 from ipaddress import IPv6Network, collapse_addresses
 from threading import Lock
 
@@ -19,17 +20,71 @@ import orjson
 from smeg.edges.system import firewalld
 from smeg.edges.system.commands import run
 from smeg.edges.system.host_watch import PROTOCOL_OF_ROUTES, filter_generation
+from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.packet_filters import FilterChain, FilterRule, has_legacy, read_filters
-from smeg.edges.system.passages import MARK, MESHES, Passage, passages
 from smeg.errors import Problem
 from smeg.model.forwarding import NOTHING, Need
 
-MOST_ROUNDS = 3
+MAX_ROUNDS = 3
 """attempts to read and change the filters in one call of `keep`."""
+COMMENT_PREFIX = "smegmesh "
+"""Marks a rule as one of smegmesh's. The interface and the purpose of the rule follow."""
 State = tuple[int, str]
 """A fingerprint of all filters. It stays equal while none has changed."""
 Routed = Mapping[str, frozenset[IPv6Network]]
 """The networks that are reached through each mesh interface."""
+
+
+@dataclass(frozen=True, slots=True)
+class AcceptRule:
+    """One rule that accepts forwarded packets. It names a mesh interface."""
+
+    comment: str
+    in_interface: str = ""
+    out_interface: str = ""
+    """The interfaces by which packets come in and go out. They may end with `*`."""
+    source: IPv6Network | None = None
+    established: bool = False
+    """Whether the rule accepts only packets of established connections."""
+
+    def nftables(self) -> str:
+        conditions = [f'iifname "{self.in_interface}"'] if self.in_interface else []
+        conditions += [f'oifname "{self.out_interface}"'] if self.out_interface else []
+        conditions += [f"ip6 saddr {self.source}"] if self.source else []
+        conditions += ["ct state established,related"] if self.established else []
+        return " ".join([*conditions, "accept", *([f'comment "{self.comment}"'] if self.comment else [])])
+
+    def iptables(self) -> list[str]:
+        conditions = ["-i", self.in_interface.replace("*", "+")] if self.in_interface else []
+        conditions += ["-o", self.out_interface.replace("*", "+")] if self.out_interface else []
+        conditions += ["-s", str(self.source)] if self.source else []
+        conditions += ["-m", "conntrack", "--ctstate", "ESTABLISHED,RELATED"] if self.established else []
+        return [*conditions, *(["-m", "comment", "--comment", self.comment] if self.comment else []), "-j", "ACCEPT"]
+
+    def ufw(self) -> str:
+        """The command for ufw. Empty for `established`, because ufw itself accepts them."""
+        conditions = [f"in on {self.in_interface.replace('*', '+')}"] if self.in_interface else []
+        conditions += [f"out on {self.out_interface.replace('*', '+')}"] if self.out_interface else []
+        conditions += [f"from {self.source}"] if self.source else []
+        return "" if self.established else " ".join(["ufw route allow", *conditions])
+
+
+def accept_rules(interface: str, need: Need) -> tuple[AcceptRule, ...]:
+    """The rules that one mesh needs."""
+    name = f"{COMMENT_PREFIX}{interface}"
+    found = []
+    if need.between_members:
+        found += [
+            AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*"),
+            AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface),
+        ]
+    if need.beyond:
+        found += [
+            AcceptRule(f"{name} out", interface),
+            AcceptRule(f"{name} answers", "", interface, established=True),
+            *(AcceptRule(f"{name} from {each}", "", interface, each) for each in need.behind if each.prefixlen),
+        ]
+    return tuple(found)
 
 
 class FilterKeeper:
@@ -40,20 +95,20 @@ class FilterKeeper:
         self._interface = interface
         self._family = family
         self._shared = _shared[family]
-        self._kept: tuple[State, Need, bool, Routed] | None = None
+        self._applied: tuple[State, Need, bool, Routed] | None = None
         self._problems: list[Problem] = []
         self._added = True
-        """Whether rules of ours may be there: an earlier daemon may have left some."""
+        """Whether rules of smegmesh may be there: an earlier daemon may have left some."""
 
     def keep(self, need: Need, manage: bool) -> list[Problem]:
         """Let through what is needed, if `manage` allows it, and return the problems that remain."""
-        if need == NOTHING and self._kept is not None and not self._added:
+        if need == NOTHING and self._applied is not None and not self._added:
             return []
         with self._shared.lock:
-            if self._kept != (_state(self._family), need, manage, self._shared.routed()):
+            if self._applied != (_state(self._family), need, manage, self._shared.routed()):
                 state, chains = self._change(need if manage else NOTHING)
-                self._problems = self._closed(chains, need, manage)
-                self._kept = (state, need, manage, self._shared.routed())
+                self._problems = self._remaining_problems(chains, need, manage)
+                self._applied = (state, need, manage, self._shared.routed())
         return self._problems
 
     def close(self) -> None:
@@ -65,31 +120,31 @@ class FilterKeeper:
                     self._shared.change_policy(self._interface, NOTHING)
 
     def _change(self, need: Need) -> tuple[State, list[FilterChain]]:
-        """Have the rules that are needed, and no others of ours. Returns the filters as they are then.
+        """Add the needed rules and remove smegmesh's other ones. Returns the filters as they are then.
 
         Somebody may reload a filter at the same moment. So nothing counts as done that was not read afterwards."""
         interfaces = {name for _, name in socket.if_nameindex()}
         self._added = need != NOTHING
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             state, chains = self._shared.read()
             commands = [each for chain in chains for each in _changes(chain, self._interface, need, interfaces)]
             if not commands:
                 break
-            # A filter that was reloaded has given the numbers of our rules to others.
+            # A filter that was reloaded has given the numbers of smegmesh's rules to others.
             if _state(self._family) == state:
                 for command in commands:
                     run(command)
         return state, chains
 
-    def _closed(self, chains: list[FilterChain], need: Need, manage: bool) -> list[Problem]:
+    def _remaining_problems(self, chains: list[FilterChain], need: Need, manage: bool) -> list[Problem]:
         closed = [chain for chain in chains if _drops(chain, self._interface)]
         plain = [chain for chain in closed if chain.manager != "firewalld"]
-        wanted = passages(self._interface, need)
-        lacking = [chain for chain in plain if not {each.comment for each in wanted} <= _ours(chain).keys()]
-        commands = [command for chain in lacking for command in _for_people(chain, wanted)]
-        why = ""
+        wanted = accept_rules(self._interface, need)
+        lacking = [chain for chain in plain if not {each.comment for each in wanted} <= _own_rules(chain).keys()]
+        commands = [command for chain in lacking for command in _commands_for_user(chain, wanted)]
+        error = ""
         if plain != closed:
-            why = self._shared.change_policy(self._interface, need if manage else NOTHING)
+            error = self._shared.change_policy(self._interface, need if manage else NOTHING)
             rules = firewalld.rich_rules({self._interface: need}, self._shared.routed())
             commands += firewalld.commands(rules) if rules and firewalld.lacks(rules) else []
         if not commands:
@@ -97,7 +152,7 @@ class FilterKeeper:
         names = " and ".join(dict.fromkeys(chain.manager for chain in closed))
         message = f"the firewall ({names}) drops packets that this host forwards for the members on {self._interface}"
         hint = f"let them pass with `{' && '.join(dict.fromkeys(commands))}`"
-        return [Problem("packet-filter", f"{message}{why and ': '}{why}", hint)]
+        return [Problem("packet-filter", f"{message}{error and ': '}{error}", hint)]
 
 
 class _Shared:
@@ -135,31 +190,31 @@ class _Shared:
     def change_policy(self, interface: str, need: Need) -> str:
         """Change the rules for one interface. Returns an error message, or nothing if it worked."""
         if need == NOTHING and interface not in self._needs:
-            # The owner may have put rules of his own into the policy.
+            # The owner may have put other rules into the policy.
             return ""
         others = {name: each for name, each in self._needs.items() if name != interface}
         self._needs = {**others, interface: need} if need != NOTHING else others
-        why = firewalld.let_through(firewalld.rich_rules(self._needs, self.routed()))
-        return why or (firewalld.name_in_zone(interface) if need != NOTHING else "")
+        error = firewalld.set_rules(firewalld.rich_rules(self._needs, self.routed()))
+        return error or (firewalld.add_to_zone(interface) if need != NOTHING else "")
 
 
 def _changes(chain: FilterChain, interface: str, need: Need, interfaces: Collection[str]) -> Iterator[list[str]]:
     """Commands that leave in a chain the rules that are needed, and none for an interface that is gone."""
     if chain.manager == "firewalld":
         return
-    needed = {each.comment: each for each in passages(interface, need)} if _drops(chain, interface) else {}
-    ours = _ours(chain)
-    for comment, passage in needed.items():
+    needed = {each.comment: each for each in accept_rules(interface, need)} if _drops(chain, interface) else {}
+    ours = _own_rules(chain)
+    for comment in needed:
         if comment not in ours:
-            yield _insert(chain, passage)
+            yield _insert(chain, needed[comment])
     for comment, rule in ours.items():
-        about = comment.removeprefix(MARK).partition(" ")[0]
+        about = comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
         if comment not in needed if about == interface else about not in interfaces:
             yield _delete(chain, rule)
 
 
-def _ours(chain: FilterChain) -> dict[str, FilterRule]:
-    return {rule.comment: rule for rule in chain.rules if rule.comment.startswith(MARK)}
+def _own_rules(chain: FilterChain) -> dict[str, FilterRule]:
+    return {rule.comment: rule for rule in chain.rules if rule.comment.startswith(COMMENT_PREFIX)}
 
 
 def _drops(chain: FilterChain, interface: str) -> bool:
@@ -167,16 +222,16 @@ def _drops(chain: FilterChain, interface: str) -> bool:
     if chain.manager == "firewalld":
         # It names each interface that is in a zone.
         return chain.drops_the_rest
-    ours = {rule.text for rule in _ours(chain).values()}
+    ours = {rule.text for rule in _own_rules(chain).values()}
     foreign = (text for text in chain.reached if text not in ours)
-    names = (f'"{interface}"', f" {interface} ", f'"{MESHES}*"', f" {MESHES}+ ")
+    names = (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ ")
     return chain.drops_the_rest and not any(name in text for text in foreign for name in names)
 
 
-def _insert(chain: FilterChain, passage: Passage) -> list[str]:
+def _insert(chain: FilterChain, rule: AcceptRule) -> list[str]:
     if chain.program == "nft":
-        return ["nft", f"insert rule {chain.name} {passage.nftables()}"]
-    return [chain.program, "-w", "5", "-I", chain.name, *passage.iptables()]
+        return ["nft", f"insert rule {chain.name} {rule.nftables()}"]
+    return [chain.program, "-w", "5", "-I", chain.name, *rule.iptables()]
 
 
 def _delete(chain: FilterChain, rule: FilterRule) -> list[str]:
@@ -185,10 +240,10 @@ def _delete(chain: FilterChain, rule: FilterRule) -> list[str]:
     return [chain.program, "-w", "5", "-D", *shlex.split(rule.text)[1:]]
 
 
-def _for_people(chain: FilterChain, wanted: Collection[Passage]) -> list[str]:
+def _commands_for_user(chain: FilterChain, wanted: Collection[AcceptRule]) -> list[str]:
     if chain.manager == "ufw":
         return [command for each in wanted if (command := each.ufw())]
-    return [shlex.join(_insert(chain, each.without_comment())) for each in wanted]
+    return [shlex.join(_insert(chain, replace(each, comment=""))) for each in wanted]
 
 
 def _state(family: int) -> State:

@@ -23,7 +23,7 @@ _CREATE = (
     ["--permanent", f"--policy={POLICY}", "--add-egress-zone=ANY"],
 )
 RELOAD = "--reload"
-_MOST_RULES = 64
+_MAX_RULES = 64
 
 
 def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Network]]) -> list[str]:
@@ -39,20 +39,20 @@ def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Netw
             rules |= dict.fromkeys(_accepting(source, None) for source in own)
             behind = (each for each in need.behind if each.prefixlen)
             rules |= dict.fromkeys(_accepting(source, to) for source, to in product(behind, own))
-    return list(rules)[:_MOST_RULES]
+    return list(rules)[:_MAX_RULES]
 
 
-def let_through(rules: Iterable[str]) -> str:
-    """Have exactly these rules in the policy. Gives what keeps it from working; nothing if it works."""
+def set_rules(rules: Iterable[str]) -> str:
+    """Have exactly these rules in the policy. Returns an error message, or nothing if it worked."""
     wanted = set(rules)
-    there = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"])
-    if not there.worked:
+    listed = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"])
+    if not listed.worked:
         if not wanted:
             return ""
-        if why := _make_policy():
-            return why
-    before = _rules_in(there.output)
-    # Both at once are not possible.
+        if error := _make_policy():
+            return error
+    before = _rules_in(listed.output)
+    # One command cannot both add and remove rules.
     for option, changed in (("--remove-rich-rule", before - wanted), ("--add-rich-rule", wanted - before)):
         changes = [f"{option}={rule}" for rule in sorted(changed)]
         if changes and (error := run(["firewall-cmd", f"--policy={POLICY}", *changes]).error):
@@ -60,7 +60,7 @@ def let_through(rules: Iterable[str]) -> str:
     return ""
 
 
-def name_in_zone(interface: str) -> str:
+def add_to_zone(interface: str) -> str:
     """Name an interface in the zone whose rules it has already, the default one. Returns an error message or nothing.
 
     firewalld 2 applies policies only between interfaces that zones name.
@@ -71,13 +71,13 @@ def name_in_zone(interface: str) -> str:
 
 
 def lacks(rules: Iterable[str]) -> bool:
-    """Whether the policy is without any of these."""
-    there = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"]).output
-    return not set(rules) <= _rules_in(there)
+    """Whether one of these rules is missing from the policy."""
+    listed = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"]).output
+    return not set(rules) <= _rules_in(listed)
 
 
 def commands(rules: Iterable[str]) -> list[str]:
-    """The same for people to type, now and for good."""
+    """The commands with which the user adds these rules permanently."""
     made = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
     create = [] if made else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE]
     added = " ".join(f"--add-rich-rule='{rule}'" for rule in rules)
@@ -85,7 +85,7 @@ def commands(rules: Iterable[str]) -> list[str]:
 
 
 def zone_of(interface: str) -> str:
-    """The zone whose rules are for what comes in there."""
+    """The zone that applies to packets that come in by this interface."""
     found = run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).output.strip()
     return found or run(["firewall-cmd", "--get-default-zone"]).output.strip()
 
@@ -107,9 +107,9 @@ def _make_policy() -> str:
 
 def _has_unsaved_changes() -> bool:
     """Whether a reload would change any zone or policy that is in use. Some that come with firewalld are turned off."""
-    for question in ("--list-all-zones", "--list-all-policies"):
-        used = _settings(run(["firewall-cmd", question]).output)
-        kept = _settings(run(["firewall-cmd", "--permanent", question]).output)
+    for option in ("--list-all-zones", "--list-all-policies"):
+        used = _settings(run(["firewall-cmd", option]).output)
+        kept = _settings(run(["firewall-cmd", "--permanent", option]).output)
         if any(kept.get(name) != settings for name, settings in used.items()):
             return True
     return False
@@ -126,6 +126,6 @@ def _settings(listed: str) -> dict[str, list[str]]:
 
 
 def _accepting(source: IPv6Network, to: IPv6Network | None) -> str:
-    # As firewalld shows it.
+    # Spelled as firewalld lists it, so that the two can be compared.
     destination = f' destination address="{to}"' if to is not None else ""
     return f'rule family="ipv6" source address="{source}"{destination} accept'

@@ -38,15 +38,18 @@ def active_firewalls(
         incoming = [chain for chain in own if chain.hook in INCOMING and chain.drops]
         outgoing = [chain for chain in own if chain.hook in OUTGOING and chain.drops_the_rest]
         if incoming or outgoing:
-            opening = {port: _opening(name, _closing(incoming, port, port in closed), port, links) for port in ports}
-            pings = {mesh: tuple(dict.fromkeys(_admitting_pings(name, incoming, mesh))) for mesh in meshes}
-            let_out = (command for port in dialled for command in _letting_out(name, outgoing, port))
+            opening = {
+                port: _open_port_commands(name, _blocking_chains(incoming, port, port in closed), port, links)
+                for port in ports
+            }
+            pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(name, incoming, mesh))) for mesh in meshes}
+            allow_outgoing = (command for port in dialled for command in _allow_outgoing_commands(name, outgoing, port))
             closes = any(chain.hook == "input" and chain.drops_the_rest for chain in incoming)
-            found.append(Firewall(name, closes, opening, pings, tuple(dict.fromkeys(let_out))))
+            found.append(Firewall(name, closes, opening, pings, tuple(dict.fromkeys(allow_outgoing))))
     return tuple(found), tuple(unreadable)
 
 
-def _closing(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[FilterChain]:
+def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[FilterChain]:
     """The chains that may drop packets to this port. A rule that opens it is believed, unless the port is known to be
     `closed`."""
     if closed:
@@ -54,7 +57,7 @@ def _closing(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[Fi
     return [chain for chain in chains if chain.hook == "input" and chain.drops_the_rest and not chain.accepts(*port)]
 
 
-def _opening(name: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
+def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
     protocol, number = port
     if not chains:
         return ()
@@ -67,17 +70,17 @@ def _opening(name: str, chains: list[FilterChain], port: Port, links: Iterable[s
     return tuple(_insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
 
 
-def _admitting_pings(name: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
-    """Pings alone: which services members may use is up to the owner. ufw lets them in unless its files are changed."""
+def _allow_pings_commands(name: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
+    """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
     if name == "firewalld":
         yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{PING}'")
     for chain in chains if name not in ("firewalld", "ufw") else ():
         if not chain.name.startswith("ip ") and chain.program not in ("iptables", "iptables-legacy"):
-            asks = f"iifname {mesh} icmpv6 type echo-request"
-            yield _insert(chain, asks, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
+            condition = f"iifname {mesh} icmpv6 type echo-request"
+            yield _insert(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
 
 
-def _letting_out(name: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
+def _allow_outgoing_commands(name: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
     protocol, number = port
     for chain in chains:
         if chain.accepts(protocol, number) or name == "firewalld":
@@ -89,12 +92,12 @@ def _letting_out(name: str, chains: Iterable[FilterChain], port: Port) -> Iterat
 
 
 def _in_zone(zone: str, change: str) -> list[str]:
-    """Now, and after the next start of firewalld."""
+    """The commands that make a change at once and permanently."""
     return [f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"]
 
 
 def _insert(chain: FilterChain, by_nft: str, by_iptables: str) -> str:
-    """First in the chain: behind a final `reject` a rule would count for nothing."""
+    """The command that puts a rule first in the chain. After a final `reject` it would have no effect."""
     if chain.program == "nft":
         return f"nft insert rule {chain.name} {by_nft} accept"
     return f"{chain.program} -I {chain.name} {by_iptables} -j ACCEPT"

@@ -17,9 +17,11 @@ from smeg import __file__ as installed
 from smeg import __version__
 from smeg.answers.checkup import DaemonFacts, Facts
 from smeg.config.configuration import Config
-from smeg.edges.system.commands import found
-from smeg.edges.system.interfaces import MESH_PREFIX, ipv4_addresses, ipv6_addresses
-from smeg.edges.system.networkd import removes_rules
+from smeg.edges.system.commands import found, run
+from smeg.edges.system.host_routes import default_routes
+from smeg.edges.system.host_watch import PROTOCOL_OF_ROUTES
+from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
+from smeg.edges.system.sysctls import CONF, read_kernel_file
 from smeg.edges.system.underlay import local_addresses, resolve
 from smeg.errors import LocalError, Problem
 
@@ -30,7 +32,9 @@ _NET_ADMIN = 12
 """CAP_NET_ADMIN of linux/capability.h."""
 _TIME_ERROR = 5
 """adjtimex(2) returns this while the clock is not synchronised."""
-_SYSCTL = Path("/proc/sys/net/ipv6/conf")
+_NETWORKD_KEY = "ManageForeignRoutingPolicyRules"
+_NO = {"no", "false", "off", "0", "n", "f"}
+"""The spellings that systemd reads as "no"."""
 
 
 def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, names: Iterable[str]) -> Facts:
@@ -47,32 +51,25 @@ def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, na
         program=found(config.wireguard_program),
         tun=_tun(),
         ipv6=Path("/proc/net/if_inet6").exists(),
-        ipv6_disabled=any(_read(_SYSCTL / name / "disable_ipv6") == "1" for name in ("all", "default")),
-        forwarding=_read(_SYSCTL / "all" / "forwarding") == "1",
-        forced=(_SYSCTL / "default" / "force_forwarding").exists(),
+        ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
+        forwarding=read_kernel_file(CONF / "all" / "forwarding") == "1",
+        forced=(CONF / "default" / "force_forwarding").exists(),
         listening=_listening(config),
         synchronised=_synchronised(),
         wall=time.time(),
         installed=Path(installed).stat().st_mtime,
         link=_default_link(),
         addresses=addresses,
-        links=_links(addresses),
-        rules_removed=removes_rules(),
-        names=_resolved([*own, *names]),
-        unasked=_unasked(f"_ns.{daemon.zone}", daemon.serves) if daemon is not None and daemon.zone else None,
+        links=_interfaces_with(addresses),
+        rules_removed=_networkd_removes_rules(),
+        names=_lookup_errors([*own, *names]),
+        unasked=_own_zone_error(f"_ns.{daemon.zone}", daemon.serves) if daemon is not None and daemon.zone else None,
         daemon=daemon,
         silent=silent,
     )
 
 
-def _read(path: Path) -> str:
-    try:
-        return path.read_text().strip()
-    except OSError:
-        return ""
-
-
-def _links(addresses: Iterable[str]) -> tuple[str, ...]:
+def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
     """The interfaces that have these addresses of this host."""
     published = set(addresses)
     four = {each.interface for each in ipv4_addresses() if str(each.address) in published}
@@ -80,7 +77,7 @@ def _links(addresses: Iterable[str]) -> tuple[str, ...]:
 
 
 def _has_capability(number: int) -> bool:
-    for line in _read(Path("/proc/self/status")).splitlines():
+    for line in read_kernel_file(Path("/proc/self/status")).splitlines():
         if line.startswith("CapEff:"):
             return bool(int(line.split()[1], 16) >> number & 1)
     return False
@@ -90,7 +87,7 @@ def _module(name: str) -> str | None:
     if Path("/sys/module", name).exists():
         return "loaded"
     folder = Path("/lib/modules", os.uname().release)
-    listed = _read(folder / "modules.dep") + _read(folder / "modules.builtin")
+    listed = read_kernel_file(folder / "modules.dep") + read_kernel_file(folder / "modules.builtin")
     return "there" if f"/{name}.ko" in listed else None
 
 
@@ -105,14 +102,14 @@ def _tun() -> str | None:
 
 
 def _listening(config: Config) -> dict[tuple[str, int], str]:
-    found = {("udp", config.wireguard_port): _bindable(socket.SOCK_DGRAM, "*", config.wireguard_port)}
+    found = {("udp", config.wireguard_port): _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)}
     if config.gossip_port:
-        tcp = {("tcp", config.gossip_port): _bindable(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
+        tcp = {("tcp", config.gossip_port): _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
         found = {**tcp, **found}
     return found
 
 
-def _bindable(kind: socket.SocketKind, address: str, port: int) -> str:
+def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
     family = socket.AF_INET if "." in address else socket.AF_INET6
     try:
         with socket.socket(family, kind) as trial:
@@ -138,35 +135,41 @@ def _synchronised() -> bool | None:
 
 
 def _default_link() -> tuple[str, int] | None:
-    """The interface of the default route and its MTU. WireGuard's packets usually take this route.
-
-    IPv4 comes first, then the lowest metric. Routes through an exit of a mesh are ignored, because WireGuard's packets
-    never take them.
-    """
-    found: list[tuple[int, int, str]] = []
-    for line in _read(Path("/proc/net/route")).splitlines()[1:]:
-        fields = line.split()
-        if fields[1] == fields[7] == "00000000":
-            found.append((0, int(fields[6]), fields[0]))
-    for line in _read(Path("/proc/net/ipv6_route")).splitlines():
-        fields = line.split()
-        if fields[0] == "0" * 32 and fields[1] == "00" and fields[9] != "lo" and not fields[9].startswith(MESH_PREFIX):
-            found.append((1, int(fields[5], 16), fields[9]))
-    for _, _, name in sorted(found):
-        mtu = _read(Path("/sys/class/net", name, "mtu"))
+    """The interface of the default route and its MTU. WireGuard's packets usually take this route."""
+    for route in (*default_routes(4), *default_routes(6)):
+        mtu = read_kernel_file(f"/sys/class/net/{route.interface}/mtu")
         if mtu.isdecimal():
-            return name, int(mtu)
+            return route.interface, int(mtu)
     return None
 
 
-def _resolved(hosts: Iterable[str]) -> dict[str, str]:
+def _networkd_removes_rules() -> bool:
+    """Whether systemd-networkd removes the routing rules of meshes. Whenever it sets up an interface, it removes all
+    rules that it has not made itself, unless its configuration forbids that: networkd.conf(5)."""
+    has_some = f"proto {PROTOCOL_OF_ROUTES}" in run(["ip", "-6", "-N", "rule"]).output
+    if not has_some or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
+        return False
+    return not networkd_keeps_rules(run(["systemd-analyze", "cat-config", "systemd/networkd.conf"]).output)
+
+
+def networkd_keeps_rules(configuration: str) -> bool:
+    """`configuration` is the content of all configuration files, one after the other. The last setting counts."""
+    found = ""
+    for line in configuration.splitlines():
+        key, _, value = line.partition("=")
+        if key.strip() == _NETWORKD_KEY:
+            found = value.strip().lower()
+    return found in _NO
+
+
+def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
     names = [
         host for host in dict.fromkeys(hosts) if any(character.isalpha() for character in host) and ":" not in host
     ]
-    return {name: _unresolvable(name) for name in names[:MAX_NAMES]}
+    return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
 
 
-def _unasked(name: str, serves: Iterable[str]) -> str:
+def _own_zone_error(name: str, serves: Iterable[str]) -> str:
     """Look up the DNS server's own name, to see whether the system's resolver asks this server. Returns an error
     message, or an empty string. The lookup reveals nothing to other servers."""
     try:
@@ -177,7 +180,7 @@ def _unasked(name: str, serves: Iterable[str]) -> str:
     return "" if found & known else f"{name} is {' and '.join(sorted(found))} there"
 
 
-def _unresolvable(name: str) -> str:
+def _lookup_error(name: str) -> str:
     try:
         resolve(name, 1, RESOLVE_SECONDS)
     except LocalError as error:

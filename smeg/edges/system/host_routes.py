@@ -1,4 +1,4 @@
-"""Finds out from the kernel's routing table whether this host reaches the networks that it offers to members.
+"""Reads the kernel's routing table: the default routes, and whether this host reaches the networks that it offers.
 
 A route through a mesh does not count: it leads to another member that offers the same network.
 """
@@ -13,16 +13,17 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import IntEnum
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 from pathlib import Path
 
 from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.sysctls import read_kernel_file
 from smeg.model.ipv4 import EVERYTHING, mapped, plain
 from smeg.model.shares import WIDEST
 from smeg.prefixes import prefix
 
-_ROUTES = Path("/proc/net/ipv6_route")
-_ROUTES_4 = Path("/proc/net/route")
+_IPV6_ROUTES = Path("/proc/net/ipv6_route")
+_IPV4_ROUTES = Path("/proc/net/route")
 _REJECT, _OWN_ADDRESS = 0x200, 0x80100000
 """RTF_REJECT of linux/route.h, and the flags of linux/ipv6_route.h that mark a route to an address of this host."""
 _SIOCGIFFLAGS, _RUNNING = 0x8913, 0x40
@@ -48,6 +49,9 @@ class HostRoute:
     prefix: IPv6Network
     """IPv4 prefixes are mapped."""
     interface: str
+    metric: int
+    gateway: str = ""
+    """The address of the router, for IPv4 only. Empty if there is none."""
     is_own: bool = False
     """Whether it leads to an address of this host."""
 
@@ -56,16 +60,27 @@ def reaches(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Reach, R
     """How much of each network is reached: now, and if all interfaces had a link. Networks without an entry are not
     reached at all. IPv4 networks are mapped prefixes."""
     found = frozenset(networks)
-    routes = [*ipv6_routes(_read(_ROUTES))]
+    routes = [*ipv6_routes(read_kernel_file(_IPV6_ROUTES))]
     if any(network.subnet_of(EVERYTHING) for network in found):
-        routes += ipv4_routes(_read(_ROUTES_4))
+        routes += ipv4_routes(read_kernel_file(_IPV4_ROUTES))
     return reached(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
+
+
+def default_routes(family: int) -> list[HostRoute]:
+    """The default routes for IPv4 (4) or IPv6 (6) that do not lead through a mesh, the lowest metric first."""
+    routes = ipv4_routes(read_kernel_file(_IPV4_ROUTES)) if family == 4 else ipv6_routes(read_kernel_file(_IPV6_ROUTES))
+    default = EVERYTHING if family == 4 else _DEFAULT
+    found = [route for route in routes if route.prefix == default and route.interface != "lo"]
+    outside = [route for route in found if not route.interface.startswith(MESH_PREFIX)]
+    return sorted(outside, key=lambda route: route.metric)
 
 
 def routed_ipv4() -> list[IPv4Network]:
     """The IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of it
     that VPNs add."""
-    routes = (route for route in ipv4_routes(_read(_ROUTES_4)) if not route.interface.startswith(MESH_PREFIX))
+    routes = (
+        route for route in ipv4_routes(read_kernel_file(_IPV4_ROUTES)) if not route.interface.startswith(MESH_PREFIX)
+    )
     networks = (plain(route.prefix) for route in routes)
     return [network for network in networks if isinstance(network, IPv4Network) and network.prefixlen >= WIDEST]
 
@@ -73,19 +88,24 @@ def routed_ipv4() -> list[IPv4Network]:
 def ipv6_routes(table: str) -> Iterator[HostRoute]:
     """`table` is the content of /proc/net/ipv6_route."""
     for line in table.splitlines():
-        address, length, *_, flags, interface = line.split()
+        address, length, *_, metric, _, _, flags, interface = line.split()
         if not int(flags, 16) & _REJECT:
             is_own = bool(int(flags, 16) & _OWN_ADDRESS)
-            yield HostRoute(prefix(int(address, 16), int(length, 16)), interface, is_own)
+            yield HostRoute(prefix(int(address, 16), int(length, 16)), interface, int(metric, 16), is_own=is_own)
 
 
 def ipv4_routes(table: str) -> Iterator[HostRoute]:
     """`table` is the content of /proc/net/route. Its numbers are in the order of the host's bytes."""
     for line in table.splitlines()[1:]:
-        interface, address, _, flags, _, _, _, mask, *_ = line.split()
+        interface, address, gateway, flags, _, _, metric, mask, *_ = line.split()
         if not int(flags, 16) & _REJECT:
-            low = int(address, 16).to_bytes(4, sys.byteorder)
-            yield HostRoute(mapped(IPv4Network((low, int(mask, 16).bit_count()))), interface)
+            network = IPv4Network((_ipv4_address(address), int(mask, 16).bit_count()))
+            router = str(_ipv4_address(gateway)) if int(gateway, 16) else ""
+            yield HostRoute(mapped(network), interface, int(metric), router)
+
+
+def _ipv4_address(text: str) -> IPv4Address:
+    return IPv4Address(int(text, 16).to_bytes(4, sys.byteorder))
 
 
 def reached(
@@ -109,13 +129,6 @@ def _reach(network: IPv6Network, route: HostRoute) -> Reach:
     if route.is_own or (route.prefix in _DEFAULTS) != (network in _DEFAULTS):
         return Reach.BY_DEFAULT
     return Reach.WHOLE if network.subnet_of(route.prefix) else Reach.PARTLY
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text()
-    except OSError:
-        return ""
 
 
 def _has_link(interface: str) -> bool:

@@ -32,7 +32,7 @@ class HostsFile:
         self._meshes: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
         self._busy_since: float | None = None
         """Since when another program has had the file open."""
-        self._done: object = None
+        self._written: object = None
         """The names that were written last, and the state of the file after that."""
 
     def write(
@@ -46,12 +46,12 @@ class HostsFile:
         self._meshes.update(meshes)
         what = (list(names), frozenset(known), os.uname().nodename)
         try:
-            if self._done == (what, _state(os.stat(self._path))):
+            if self._written == (what, _state(os.stat(self._path))):
                 return True
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
                     raise _failed(self._path, f"{_REPLACED}, and this service still sees the old one")
-                if _is_ours_alone(file):
+                if _take_lease(file):
                     self._busy_since = None
                 else:
                     self._busy_since = now if self._busy_since is None else self._busy_since
@@ -61,7 +61,7 @@ class HostsFile:
                     raise OSError(EFBIG, os.strerror(EFBIG))
                 before = file.readall()
                 _change(file.fileno(), before, with_names(before, *what, self._meshes, self._zone))
-                self._done = (what, _state(os.fstat(file.fileno())))
+                self._written = (what, _state(os.fstat(file.fileno())))
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
             why = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
@@ -74,7 +74,7 @@ def _state(found: os.stat_result) -> tuple[int, ...]:
     return (found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
 
 
-def _is_ours_alone(file: FileIO) -> bool:
+def _take_lease(file: FileIO) -> bool:
     """Take a lease, which keeps other programs from opening the file until it is closed. Returns False if a program has
     it open already."""
     try:

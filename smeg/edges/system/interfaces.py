@@ -1,4 +1,4 @@
-"""The IP addresses of this host with their interfaces, and which interfaces do not lead to other hosts.
+"""The IP addresses of this host with their interfaces and networks, and which interfaces do not lead to other hosts.
 
 All of it comes from /proc, /sys and ioctls, whose cost does not depend on the number of routes.
 """
@@ -10,9 +10,11 @@ import socket
 import struct
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from pathlib import Path
 from typing import Generic, TypeVar
+
+from smeg.edges.system.sysctls import read_kernel_file
 
 MESH_PREFIX = "smeg-"
 """The prefix of the names of all mesh interfaces."""
@@ -64,11 +66,7 @@ def ipv4_addresses() -> list[HostAddress[IPv4Address]]:
 
 def ipv6_addresses() -> list[HostAddress[IPv6Address]]:
     """All IPv6 addresses. A line of `/proc/net/if_inet6` has address, index, prefix length, scope, flags and name."""
-    try:
-        lines = Path("/proc/net/if_inet6").read_text().splitlines()
-    except OSError:
-        return []
-    return [_ipv6_address(line.split()) for line in lines]
+    return [_ipv6_address(line.split()) for line in read_kernel_file("/proc/net/if_inet6").splitlines()]
 
 
 def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
@@ -82,13 +80,44 @@ def _ipv6_address(row: list[str]) -> HostAddress[IPv6Address]:
     )
 
 
-def leads_to_nobody(interface: str) -> bool:
+@dataclass(frozen=True, slots=True)
+class LocalNetworks:
+    """The addresses of this host, and the networks that it reaches without a router."""
+
+    own: frozenset[str]
+    """Addresses of this host outside its meshes, in canonical form."""
+    networks: tuple[IPv4Network | IPv6Network, ...]
+
+    def is_own(self, host: str) -> bool:
+        """Whether this is an address of this host. An endpoint with such an address never leads to another host,
+        although that may have the same address, for example on a bridge for containers."""
+        return host in self.own
+
+    def is_on_link(self, host: str) -> bool:
+        """Whether an address is in a network on one of this host's links."""
+        try:
+            address = ip_address(host)
+        except ValueError:
+            return False
+        return any(address in network for network in self.networks if network.version == address.version)
+
+
+def read_local_networks() -> LocalNetworks:
+    every: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
+    found = [each for each in every if each.is_routable and not each.in_mesh]
+    networks = (ip_network(f"{each.address}/{each.length}", strict=False) for each in found if each.length)
+    return LocalNetworks(frozenset(str(each.address) for each in found), tuple(dict.fromkeys(networks)))
+
+
+def is_internal(interface: str) -> bool:
     """Whether an interface is a tunnel, or a bridge that only connects containers or virtual machines. Other hosts
     cannot connect to its addresses. False if /sys has no information."""
     folder = _NET / interface
     if (folder / "bridge").is_dir():
         return not any(_is_hardware(port.name) for port in _entries(folder / "brif"))
-    return (folder / "tun_flags").exists() or (_read(folder / "type") in _TUNNELS and not (folder / "device").exists())
+    return (folder / "tun_flags").exists() or (
+        read_kernel_file(folder / "type") in _TUNNELS and not (folder / "device").exists()
+    )
 
 
 def _is_hardware(port: str) -> bool:
@@ -102,9 +131,3 @@ def _entries(folder: Path) -> list[Path]:
     with suppress(OSError):
         return list(folder.iterdir())
     return []
-
-
-def _read(path: Path) -> str:
-    with suppress(OSError):
-        return path.read_text().strip()
-    return ""

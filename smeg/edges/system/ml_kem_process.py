@@ -19,9 +19,9 @@ from contextlib import suppress
 from smeg.errors import LocalError
 from smeg.paths.ml_kem import LONGEST, answer, lacking
 
-LINGERS = 10.0
+IDLE_TIMEOUT = 10.0
 """seconds without a question after which the process ends. Tunnels often come into use together."""
-PATIENCE = 5.0
+ANSWER_TIMEOUT = 5.0
 """seconds to wait for an answer. The process takes about 0.1 s to start, and 0.001 s for a question."""
 _ANSWERED, _REFUSED, _LACKS = b"+", b"-", b"?"
 
@@ -30,12 +30,12 @@ class MlKemProcess:
     """An implementation of `smeg.paths.ml_kem.MlKem` that several threads may call."""
 
     def __init__(self) -> None:
-        self._one_at_a_time = threading.Lock()
+        self._lock = threading.Lock()
         self._connection: socket.socket | None = None
         self._works = True
 
     def __call__(self, question: bytes) -> bytes:
-        with self._one_at_a_time:
+        with self._lock:
             if self._works and not (reply := self._ask(question)):
                 # The process has ended, or was never started.
                 self._start()
@@ -69,7 +69,7 @@ class MlKemProcess:
     def _start(self) -> None:
         with suppress(OSError):
             ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            ours.settimeout(PATIENCE)
+            ours.settimeout(ANSWER_TIMEOUT)
             self._connection = ours
             with theirs:
                 process = subprocess.Popen(
@@ -85,12 +85,12 @@ class MlKemProcess:
 
 
 def main() -> None:
-    asked = socket.socket(fileno=sys.stdin.fileno())
-    asked.settimeout(LINGERS)
-    # `recv` returns nothing when the daemon has closed its end, and raises a timeout after `LINGERS`.
+    connection = socket.socket(fileno=sys.stdin.fileno())
+    connection.settimeout(IDLE_TIMEOUT)
+    # `recv` returns nothing when the daemon has closed its end, and raises a timeout after `IDLE_TIMEOUT`.
     with suppress(OSError):
-        while question := asked.recv(LONGEST):
-            asked.send(_reply_to(question))
+        while question := connection.recv(LONGEST):
+            connection.send(_reply_to(question))
 
 
 def _reply_to(question: bytes) -> bytes:

@@ -8,12 +8,12 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 
-from smeg.model.device import MARK
+from smeg.edges.system.sockets import family_of, underlay_socket
 
 _FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
 """resolv.conf(5). The second one has the servers that systemd-resolved asks. The first then names only itself."""
-_SECONDS = 2.0
-_MOST = 3
+_TIMEOUT = 2.0
+_MAX_SERVERS = 3
 """servers that are asked, as in the C library."""
 
 
@@ -32,21 +32,17 @@ def ask_outside(name: str) -> tuple[str, ...]:
     import dns.query
 
     found: list[str] = []
-    for server in nameservers()[:_MOST]:
+    for server in nameservers()[:_MAX_SERVERS]:
         for kind in ("AAAA", "A"):
-            with suppress(OSError, ValueError, dns.exception.DNSException), _marked(server) as one:
-                answer = dns.query.udp(dns.message.make_query(name, kind), str(server), _SECONDS, sock=one)
+            with (
+                suppress(OSError, ValueError, dns.exception.DNSException),
+                underlay_socket(family_of(str(server)), socket.SOCK_DGRAM) as one,
+            ):
+                answer = dns.query.udp(dns.message.make_query(name, kind), str(server), _TIMEOUT, sock=one)
                 found += [item.address for rrset in answer.answer for item in rrset if hasattr(item, "address")]
         if found:
             break
     return tuple(found)
-
-
-def _marked(server: IPv4Address | IPv6Address) -> socket.socket:
-    one = socket.socket(socket.AF_INET if server.version == 4 else socket.AF_INET6, socket.SOCK_DGRAM)
-    with suppress(PermissionError):
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
-    return one
 
 
 def _listed(file: Path) -> Iterator[IPv4Address | IPv6Address]:

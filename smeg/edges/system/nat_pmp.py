@@ -20,7 +20,7 @@ _MAPPING_ASKED, _MAPPING = struct.Struct(">BBxxHHI"), struct.Struct(">HHI")
 """The request has version, opcode, internal port, external port and lifetime in seconds. The answer has only the last
 three after its header."""
 _ANSWER = 0x80
-_NOT_SPOKEN = 1, 5
+_UNSUPPORTED = 1, 5
 """Result codes for an unsupported version or opcode."""
 _REFUSALS = {2: "it is not allowed", 3: "it has no connection itself", 4: "it has no more room"}
 
@@ -32,27 +32,27 @@ class NatPmp:
         self._router = router
         self._epoch = Epoch()
 
-    def open(self, port: OwnPort, outer: int, seconds: int) -> Opened | None:
+    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
         """See `PortOpener.open`."""
         address = self._ask(0, _ADDRESS_ASKED, _ADDRESS)
-        mapped = self._map(port, outer, seconds) if address is not None else None
+        mapped = self._map(port, external, seconds) if address is not None else None
         if address is None or mapped is None:
             return None
         return Opened(Endpoint(str(IPv4Address(address[0])), mapped[0]), mapped[1])
 
-    def close(self, port: OwnPort, outer: int) -> bool:
+    def close(self, port: OwnPort, external: int) -> bool:
         # A request that ends a mapping has 0 as external port and as lifetime.
         return self._map(port, 0, 0) is not None
 
     def has_forgotten(self) -> bool:
         return self._epoch.has_restarted()
 
-    def _map(self, port: OwnPort, outer: int, seconds: int) -> tuple[int, int] | None:
+    def _map(self, port: OwnPort, external: int, seconds: int) -> tuple[int, int] | None:
         """The external port, and the lifetime of its mapping in seconds."""
-        protocol, inner = port
+        protocol, internal = port
         opcode = _OPCODES[protocol]
-        answer = self._ask(opcode, _MAPPING_ASKED.pack(0, opcode, inner, outer, seconds), _MAPPING)
-        return (answer[1], answer[2]) if answer is not None and answer[0] == inner else None
+        answer = self._ask(opcode, _MAPPING_ASKED.pack(0, opcode, internal, external, seconds), _MAPPING)
+        return (answer[1], answer[2]) if answer is not None and answer[0] == internal else None
 
     def _ask(self, opcode: int, request: bytes, form: struct.Struct) -> tuple[Any, ...] | None:
         """Send a request. Returns the fields after the header of the answer, or None if there is no valid answer.
@@ -61,8 +61,8 @@ class NatPmp:
         if len(answer) < _HEAD.size or answer[:2] != bytes((0, _ANSWER | opcode)):
             return None
         _, _, result, age = _HEAD.unpack_from(answer)
-        self._epoch.see(age, clock())
-        if result in _NOT_SPOKEN:
+        self._epoch.observe(age, clock())
+        if result in _UNSUPPORTED:
             return None
         if result != 0:
             why = _REFUSALS.get(result, f"its answer has the NAT-PMP result {result}")

@@ -10,23 +10,22 @@ import os
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import orjson
 
 from smeg.edges.system.commands import found, run
+from smeg.edges.system.sysctls import read_kernel_file
 
 OWN_TABLES = "smeg-"
-"""The prefix of the names of the tables that `address_guard` makes."""
+"""The prefix of the names of smegmesh's own tables."""
 _IPTABLES = (("iptables", 4), ("ip6tables", 6), ("iptables-legacy", 4), ("ip6tables-legacy", 6))
 _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJECT)\b')
-_ASKS = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
+_HAS_CONDITION = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
 """Matches a rule that applies only to some packets."""
-_LEADS_TO = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
+_JUMP_TARGET = re.compile(r'"(?:jump|goto)":\{"target":"([^"]+)"|-[jg] (\S+)')
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
 
 
@@ -50,7 +49,7 @@ class FilterChain:
     hook: str
     """`input`, `output`, `forward`, `prerouting` …"""
     policy: str
-    """`accept` or `drop`: the fate of a packet that matches no rule."""
+    """`accept` or `drop`: what happens to a packet that matches no rule."""
     rules: tuple[FilterRule, ...] = field(repr=False)
     reached: tuple[str, ...] = field(repr=False)
     """The text of all rules that may apply to a packet, including those in the chains to which this one jumps."""
@@ -64,7 +63,9 @@ class FilterChain:
     def drops_the_rest(self) -> bool:
         """Whether it drops all packets that no rule accepts, as a firewall does. Other filters drop only certain
         packets."""
-        return self.policy == "drop" or any(_DROPS.search(text) and not _ASKS.search(text) for text in self.reached)
+        return self.policy == "drop" or any(
+            _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reached
+        )
 
     @property
     def manager(self) -> str:
@@ -81,8 +82,8 @@ class FilterChain:
         """Whether a rule accepts packets to this port. The rule may have further conditions."""
         by_json = rf'"protocol":"{protocol}".*\b{port}\b.*"accept"'
         by_options = rf"-p {protocol} .*\b{port}\b.* -j ACCEPT"
-        asked = re.compile(f"{by_json}|{by_options}")
-        return any(asked.search(text) for text in self.reached)
+        accepting = re.compile(f"{by_json}|{by_options}")
+        return any(accepting.search(text) for text in self.reached)
 
     def _mentions(self, word: str) -> bool:
         return any(word in text for text in self.reached)
@@ -124,9 +125,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
 
 def has_legacy(family: int) -> bool:
     """Whether the legacy variant of iptables has rules, beside nftables."""
-    with suppress(OSError):
-        return "filter" in Path("/proc/net", "ip_tables_names" if family == 4 else "ip6_tables_names").read_text()
-    return False
+    return "filter" in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
 
 
 def _of_nftables(listed: str, families: Collection[int]) -> Iterator[FilterChain]:
@@ -161,15 +160,15 @@ def _of_iptables(program: str, saved: str) -> Iterator[FilterChain]:
             yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reached)
 
 
-def _reached(chain: str, rules: Mapping[str, list[FilterRule]], placed: Callable[[str], str]) -> tuple[str, ...]:
-    """The text of all rules in this chain and in the chains to which it leads. `placed` returns the full name of a
-    chain."""
-    ahead, known = [chain], {chain}
+def _reached(chain: str, rules: Mapping[str, list[FilterRule]], full_name: Callable[[str], str]) -> tuple[str, ...]:
+    """The text of all rules in this chain and in the chains to which it leads. `full_name` adds the table to the name
+    of a chain."""
+    pending, visited = [chain], {chain}
     lines: list[str] = []
-    while ahead:
-        for rule in rules.get(ahead.pop(), ()):
+    while pending:
+        for rule in rules.get(pending.pop(), ()):
             lines.append(rule.text)
-            further = {placed(one or other) for one, other in _LEADS_TO.findall(rule.text)} - known
-            known |= further
-            ahead += further
+            further = {full_name(one or other) for one, other in _JUMP_TARGET.findall(rule.text)} - visited
+            visited |= further
+            pending += further
     return tuple(lines)

@@ -14,22 +14,24 @@ import time
 from contextlib import suppress
 from ipaddress import IPv6Address
 
+from smeg.edges.system.sockets import accept_only_icmp6_type
+
 IDENTIFIER = 0x534D
-"""The identifier in the header of these echo requests. `talkers` uses it to ignore them."""
+"""The identifier in the header of these echo requests. `traffic_sample` uses it to ignore them."""
 _REQUEST, _REPLY = 128, 129
 _HEADER = struct.Struct("!BBHHH")
 """Type, code, checksum, identifier, sequence."""
 _BODY = struct.Struct("!Qd")
 """The number of the request, and when it was sent, in seconds since 1970."""
 _IPV6_HEADER = 40
-_ICMP6_FILTER, _IPV6_MTU_DISCOVER, _PROBE = 1, 23, 3
-"""From linux/icmpv6.h and linux/in6.h. IPV6_PMTUDISC_PROBE: send packets up to the interface's MTU, and ignore the
+_IPV6_MTU_DISCOVER, _PROBE = 23, 3
+"""From linux/in6.h. IPV6_PMTUDISC_PROBE: send packets up to the interface's MTU, and ignore the
 known path MTU."""
 _STAMP = struct.Struct("@qq")
 _SO_TIMESTAMPNS = 35
 """From asm-generic/socket.h: the kernel adds the time of arrival to each reply."""
-_LARGEST = 9000
-_MOST = 256
+_MAX_PACKET = 9000
+_MAX_REPLIES = 256
 """The most replies that are read at a time."""
 
 
@@ -52,9 +54,9 @@ class Pings:
         """The replies that have arrived since the last call: the sender, the number of the request, and the round-trip
         time in seconds."""
         found: list[tuple[IPv6Address, int, float]] = []
-        for _ in range(_MOST if self._socket is not None else 0):
+        for _ in range(_MAX_REPLIES if self._socket is not None else 0):
             try:
-                packet, notes, _, address = self._open().recvmsg(_LARGEST, socket.CMSG_SPACE(_STAMP.size))
+                packet, ancillary, _, address = self._open().recvmsg(_MAX_PACKET, socket.CMSG_SPACE(_STAMP.size))
             except BlockingIOError:
                 break
             except OSError:
@@ -64,8 +66,8 @@ class Pings:
                 continue
             number, sent_at = _BODY.unpack_from(packet, _HEADER.size)
             # If the clock was set back meanwhile, the difference is negative.
-            took = max(0.0, _came_at(notes) - sent_at)
-            found.append((IPv6Address(address[0].partition("%")[0]), number, took))
+            round_trip = max(0.0, _arrived_at(ancillary) - sent_at)
+            found.append((IPv6Address(address[0].partition("%")[0]), number, round_trip))
         return found
 
     def close(self) -> None:
@@ -80,7 +82,7 @@ class Pings:
                 made.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
                 made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
                 made.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _PROBE)
-                made.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, _only(_REPLY))
+                accept_only_icmp6_type(made, _REPLY)
             except OSError:
                 made.close()
                 raise
@@ -88,16 +90,9 @@ class Pings:
         return self._socket
 
 
-def _only(kind: int) -> bytes:
-    """An ICMPv6 filter that accepts only one type of message. A set bit blocks a type."""
-    blocked = [0xFFFFFFFF] * 8
-    blocked[kind >> 5] &= ~(1 << (kind & 31))
-    return struct.pack("@8I", *blocked)
-
-
-def _came_at(notes: list[tuple[int, int, bytes]]) -> float:
+def _arrived_at(ancillary: list[tuple[int, int, bytes]]) -> float:
     """When the reply arrived, in seconds since 1970."""
-    for level, kind, data in notes:
+    for level, kind, data in ancillary:
         if (level, kind) == (socket.SOL_SOCKET, _SO_TIMESTAMPNS) and len(data) >= _STAMP.size:
             seconds, nanoseconds = _STAMP.unpack_from(data)
             return float(seconds + nanoseconds / 1e9)

@@ -19,7 +19,7 @@ _RESPONSE = struct.Struct(">BBxBII12x")
 _MAPPING = struct.Struct(">12sB3xHH16s")
 """Nonce, protocol, internal port, external port, external address."""
 _ANYWHERE = IPv6Address("::ffff:0.0.0.0").packed
-_NOT_SPOKEN = 1, 4
+_UNSUPPORTED = 1, 4
 """Result codes for an unsupported version or opcode."""
 _REFUSALS = {
     2: "it is not allowed",
@@ -39,20 +39,20 @@ class PortControl:
         self._nonce = nonce
         self._epoch = Epoch()
 
-    def open(self, port: OwnPort, outer: int, seconds: int) -> Opened | None:
+    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
         """See `PortOpener.open`."""
-        protocol, inner = port
-        mapping = _MAPPING.pack(self._nonce, _PROTOCOLS[protocol], inner, outer, _ANYWHERE)
+        protocol, internal = port
+        mapping = _MAPPING.pack(self._nonce, _PROTOCOLS[protocol], internal, external, _ANYWHERE)
         answer = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP, seconds, own) + mapping)
         if len(answer) < _RESPONSE.size or answer[:2] != bytes((_VERSION, _ANSWER | _MAP)):
             return None
         _, _, result, granted, age = _RESPONSE.unpack_from(answer)
-        self._epoch.see(age, clock())
-        if result in _NOT_SPOKEN:
+        self._epoch.observe(age, clock())
+        if result in _UNSUPPORTED:
             return None
         if result != 0:
             why = _REFUSALS.get(result, f"its answer has the PCP result {result}")
-            raise RemoteError("port-refused", f"the router does not open {protocol} port {outer}: {why}")
+            raise RemoteError("port-refused", f"the router does not open {protocol} port {external}: {why}")
         if len(answer) < _RESPONSE.size + _MAPPING.size:
             return None
         nonce, _, _, opened, address = _MAPPING.unpack_from(answer, _RESPONSE.size)
@@ -61,8 +61,8 @@ class PortControl:
             return None
         return Opened(Endpoint(str(outside), opened), granted)
 
-    def close(self, port: OwnPort, outer: int) -> bool:
-        return self.open(port, outer, 0) is not None
+    def close(self, port: OwnPort, external: int) -> bool:
+        return self.open(port, external, 0) is not None
 
     def has_forgotten(self) -> bool:
         return self._epoch.has_restarted()

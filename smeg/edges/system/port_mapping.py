@@ -18,10 +18,10 @@ from smeg.public_addresses import is_public
 
 LEASE = 7200
 """The lifetime in seconds that RFC 6886 recommends."""
-LOOK_EVERY, SOONEST = 30.0, 4.0
+CHECK_EVERY, MIN_CHECK_INTERVAL = 30.0, 4.0
 """seconds between two checks that the router still has the mappings. If their lifetime is short, the checks are more
-frequent, but at least `SOONEST` apart."""
-SILENCE = 120.0
+frequent, but at least `MIN_CHECK_INTERVAL` apart."""
+MAX_SILENCE = 120.0
 """seconds for which the mappings of a router that does not answer are assumed to be still there."""
 _CODE = "no-port-mapping"
 _HINT = "turn on PCP or UPnP in the router; or forward both ports there, set publicEndpoint, and leave portMapping out"
@@ -39,21 +39,21 @@ class PortMappings:
         """The addresses of the router and of this host in its network."""
         self._openers: list[PortOpener] = []
         """The clients for each protocol. The one that worked last is the first."""
-        self._asked_for: set[OwnPort] = set()
+        self._requested: set[OwnPort] = set()
         self._opened: dict[OwnPort, Opened] = {}
         self._renew_at = 0.0
         self._answered_at = 0.0
 
-    def keep_open(self, wanted: Collection[OwnPort], useful: Collection[OwnPort] = ()) -> dict[OwnPort, Endpoint]:
+    def keep_open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort] = ()) -> dict[OwnPort, Endpoint]:
         """Have the router forward exactly these ports to this host. Returns the external endpoint of each.
 
-        The `useful` ports may be missing from the result. Each gets the same external number as the wanted port with
+        The `optional` ports may be missing from the result. Each gets the same external number as the wanted port with
         the same internal number, if possible. As long as nothing has changed, the router is asked for one port only.
         Raises `LocalError`."""
         self._find_router()
-        if not self._are_open(wanted, useful):
+        if not self._are_open(wanted, optional):
             try:
-                self._open(wanted, useful)
+                self._open(wanted, optional)
             except LocalError:
                 self._opened.clear()
                 raise
@@ -61,7 +61,7 @@ class PortMappings:
 
     def next_deadline(self) -> float:
         """In how many seconds to call `keep_open` again."""
-        return max(SOONEST, min(LOOK_EVERY, self._renew_at - clock()))
+        return max(MIN_CHECK_INTERVAL, min(CHECK_EVERY, self._renew_at - clock()))
 
     def close(self) -> None:
         """End all mappings. Stops if the router does not answer."""
@@ -80,10 +80,10 @@ class PortMappings:
             self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
             self._opened.clear()
 
-    def _are_open(self, wanted: Collection[OwnPort], useful: Collection[OwnPort]) -> bool:
+    def _are_open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort]) -> bool:
         """Whether the router still has all mappings, and they do not expire soon. One of them is requested again,
         because the answer shows whether the router has restarted or has another address."""
-        if not self._opened or self._asked_for != {*wanted, *useful}:
+        if not self._opened or self._requested != {*wanted, *optional}:
             return False
         port = next(iter(wanted))
         before = self._opened[port].endpoint
@@ -92,17 +92,17 @@ class PortMappings:
         except RemoteError:
             return False
         if again is None:
-            return clock() < self._answered_at + SILENCE
+            return clock() < self._answered_at + MAX_SILENCE
         self._answered_at = clock()
         forgotten = self._openers[0].has_forgotten()
         return again.endpoint == before and not forgotten and clock() < self._renew_at
 
-    def _open(self, wanted: Collection[OwnPort], useful: Collection[OwnPort]) -> None:
+    def _open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort]) -> None:
         """Request all mappings by the first protocol that the router supports."""
         refusal: RemoteError | None = None
         for opener in list(self._openers):
             try:
-                found = self._opened_by(opener, wanted, useful)
+                found = self._opened_by(opener, wanted, optional)
             except RemoteError as error:
                 refusal = refusal or error
                 continue
@@ -112,7 +112,7 @@ class PortMappings:
                 opener.close(port, self._opened[port].endpoint.port)
             self._openers.remove(opener)
             self._openers.insert(0, opener)
-            self._asked_for, self._opened = {*wanted, *useful}, found
+            self._requested, self._opened = {*wanted, *optional}, found
             now = self._answered_at = clock()
             self._renew_at = now + min((each.seconds or self._lease) for each in found.values()) / 2
             opener.has_forgotten()
@@ -122,13 +122,13 @@ class PortMappings:
         raise LocalError(_CODE, "the router does not answer by PCP, NAT-PMP or UPnP", _HINT)
 
     def _opened_by(
-        self, opener: PortOpener, wanted: Collection[OwnPort], useful: Collection[OwnPort]
+        self, opener: PortOpener, wanted: Collection[OwnPort], optional: Collection[OwnPort]
     ) -> dict[OwnPort, Opened] | None:
         """Request all mappings by one protocol. Returns None if the router does not support it. Raises `RemoteError` if
         the router refuses, and `LocalError` if it has no public address."""
         found: dict[OwnPort, Opened] = {}
         for port in wanted:
-            opened = self._ask(opener, port, port[1])
+            opened = self._request(opener, port, port[1])
             if opened is None:
                 return None
             if not is_public(opened.endpoint.host):
@@ -136,14 +136,14 @@ class PortMappings:
                 message = f"the router has no public address itself, but {opened.endpoint.host}"
                 raise LocalError(_CODE, message, "leave portMapping out")
             found[port] = opened
-        outer = {number: opened.endpoint.port for (_, number), opened in found.items()}
-        for port in set(useful) - found.keys():
+        external = {number: opened.endpoint.port for (_, number), opened in found.items()}
+        for port in set(optional) - found.keys():
             with suppress(RemoteError):
-                opened = self._ask(opener, port, outer.get(port[1], port[1]))
+                opened = self._request(opener, port, external.get(port[1], port[1]))
                 if opened is not None:
                     found[port] = opened
         return found
 
-    def _ask(self, opener: PortOpener, port: OwnPort, outer: int) -> Opened | None:
+    def _request(self, opener: PortOpener, port: OwnPort, external: int) -> Opened | None:
         known = self._opened.get(port)
-        return opener.open(port, known.endpoint.port if known is not None else outer, self._lease)
+        return opener.open(port, known.endpoint.port if known is not None else external, self._lease)

@@ -1,6 +1,7 @@
-"""Registers this node at systemd-resolved for each mesh interface, again whenever resolved or the interface restarts.
+"""Registers this node at systemd-resolved as the DNS server for its names, with `resolvectl` and without blocking.
 
-resolved loses a registration when it or the interface ends, and sends no notification. So this checks both regularly.
+A registration belongs to a mesh interface. resolved loses it when it or the interface ends, and sends no notification.
+So this checks both regularly.
 """
 
 from __future__ import annotations
@@ -10,15 +11,18 @@ import socket
 from dataclasses import dataclass
 from pathlib import Path
 
-from smeg.edges.system.resolved import SOCKET, Registration, has_program, listens
+from smeg.edges.system.command_sequence import CommandSequence
+from smeg.edges.system.resolved import PROGRAM, SOCKET, has_program, listens
 from smeg.errors import Problem
 
-LOOK_EVERY = 5.0
+CHECK_EVERY = 5.0
 """seconds between two checks whether anything has to be registered."""
-TRY_AGAIN = 60.0
+RETRY_AFTER = 60.0
 """seconds until the next attempt after a failure."""
-WATCH_EVERY = 0.1
+POLL_EVERY = 0.1
 """seconds between two checks of a running `resolvectl`."""
+TIMEOUT = 20.0
+"""seconds for the commands of one registration."""
 
 Generation = tuple[int, int, int]
 """Identifies one start of an interface and one start of resolved. It differs after each restart."""
@@ -28,10 +32,10 @@ Generation = tuple[int, int, int]
 class _Link:
     interface: str
     domains: tuple[str, ...]
-    told: Generation | None = None
+    registered: Generation | None = None
     """The generation of the last registration, successful or not."""
     problem: Problem | None = None
-    try_again_at: float = 0.0
+    retry_at: float = 0.0
     """The time of the next attempt, if there is a problem."""
 
 
@@ -40,7 +44,7 @@ class ResolvedLinks:
         self._socket = socket
         self._links: dict[str, _Link] = {}
         """By mesh id."""
-        self._running: tuple[Registration, _Link] | None = None
+        self._running: tuple[CommandSequence, _Link] | None = None
         self._check_at = 0.0
 
     @property
@@ -50,10 +54,13 @@ class ResolvedLinks:
     @property
     def told(self) -> bool:
         """Whether any interface has been registered."""
-        return any(link.told is not None for link in self._links.values())
+        return any(link.registered is not None for link in self._links.values())
 
     def add(self, mesh: str, interface: str, domains: tuple[str, ...]) -> None:
-        """Register these domains for this interface from now on. See `Registration`."""
+        """Register these domains for this interface from now on. resolved asks this node only for names under them.
+
+        A domain that begins with a dot also completes short names: with `._short.smeg`, `web` is `web._short.smeg`.
+        """
         self._links[mesh] = _Link(interface, domains)
         self._check_at = 0.0
 
@@ -66,20 +73,19 @@ class ResolvedLinks:
         failed = None
         if self._running is not None:
             registration, link = self._running
-            if not registration.look(now):
+            if not registration.poll(now):
                 return None
-            registration.close()
-            failed = link.problem = registration.problem
-            link.try_again_at = now + TRY_AGAIN
+            failed = link.problem = _failure(link.interface, registration.error) if registration.error else None
+            link.retry_at = now + RETRY_AFTER
             self._running, self._check_at = None, 0.0
         if now >= self._check_at:
-            self._check_at = now + LOOK_EVERY
+            self._check_at = now + CHECK_EVERY
             self._begin(server, now)
         return failed
 
     def next_deadline(self, now: float) -> float | None:
         if self._running is not None:
-            return now + WATCH_EVERY
+            return now + POLL_EVERY
         return self._check_at if self._links else None
 
     def close(self) -> None:
@@ -92,13 +98,29 @@ class ResolvedLinks:
             generation = _generation(link.interface, self._socket)
             if generation is None:
                 # resolved does not run, or the interface does not exist. That is not a problem.
-                link.told = link.problem = None
-            elif generation != link.told or (link.problem is not None and now >= link.try_again_at):
-                link.told = generation
-                registration = Registration(link.interface, server, link.domains)
-                registration.look(now)
-                self._running = registration, link
+                link.registered = link.problem = None
+            elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
+                link.registered = generation
+                self._running = CommandSequence(_commands(link, server), TIMEOUT, now), link
                 return
+
+
+def _commands(link: _Link, server: str) -> list[list[str]]:
+    options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
+    return [
+        [PROGRAM, "dns", link.interface, server],
+        [PROGRAM, "domain", link.interface, *options],
+        # The parent zones have no signatures for these domains (DNSSEC), so a resolver that validates would reject the
+        # answers. This exempts them.
+        [PROGRAM, "nta", link.interface, *(domain.removeprefix(".") for domain in link.domains)],
+        [PROGRAM, "default-route", link.interface, "false"],
+    ]
+
+
+def _failure(interface: str, error: str) -> Problem:
+    message = f"cannot make systemd-resolved ask this node for names ({interface}): {error}"
+    hint = "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false"
+    return Problem("resolved-untold", message, hint)
 
 
 def _generation(interface: str, path: Path) -> Generation | None:

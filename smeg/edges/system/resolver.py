@@ -18,22 +18,22 @@ from socket import AF_INET, AF_INET6, inet_pton
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system import nat64
-from smeg.edges.system.knocks import Knocks
-from smeg.edges.system.links import LocalNetworks, read_links
+from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.system.pings import Pings
-from smeg.edges.system.talkers import Talkers
+from smeg.edges.system.traffic_sample import TrafficSample
+from smeg.edges.system.udp_probes import UdpProbes
 from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve
 from smeg.errors import LocalError
 
-KEEP = 300.0
+CACHE_TIME = 300.0
 """seconds for which an answer is valid."""
-ASK_AGAIN = 30.0
+RETRY_AFTER = 30.0
 """seconds until a name without an answer is looked up again."""
-ASK_SOON = 5.0
+MIN_REFRESH_INTERVAL = 5.0
 """seconds between two lookups of a name whose address does not respond."""
-ROUTE_KEEP = 30.0
+ROUTE_CACHE_TIME = 30.0
 """seconds for which the result of a route lookup is kept, and the list of this host's own links."""
-MOST = 4096
+MAX_CACHED = 4096
 """The most names, and the most routes, that are remembered."""
 _IPV4_OUTSIDE = Endpoint("192.0.2.1", 9)
 """A documentation address, to which nothing is sent. The kernel has a route there if this host has a default route for
@@ -41,19 +41,19 @@ IPv4."""
 
 
 class Resolver:
-    """Times are monotonic seconds. `choose` and `endpoints` belong to one thread."""
+    """Times are monotonic seconds. Only one thread may call the methods."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._names: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
-        self._asking: set[str] = set()
+        self._pending: set[str] = set()
         self._routes: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
-        self._talkers: Talkers | None = None
+        self._traffic: TrafficSample | None = None
         self._pings: Pings | None = None
-        self._knocks = Knocks()
+        self._udp_probes = UdpProbes()
         self._links = LocalNetworks(frozenset(), ())
-        self._links_read_at = -ROUTE_KEEP
+        self._links_read_at = -ROUTE_CACHE_TIME
         self._pool: ThreadPoolExecutor | None = None
         self._closed = False
 
@@ -66,34 +66,34 @@ class Resolver:
         """All literal endpoints that may lead to another host, the most promising first: those on a link of this host,
         then those to which the kernel has a route."""
         links = self._own_links(now)
-        known = tuple(each for each in self.endpoints(endpoints, now) if not links.are_here(each.host))
+        known = tuple(each for each in self.endpoints(endpoints, now) if not links.is_own(each.host))
         if len(known) < 2:
             return known
-        return tuple(sorted(known, key=lambda each: (not links.lead_to(each.host), not self._routed(each, now))))
+        return tuple(sorted(known, key=lambda each: (not links.is_on_link(each.host), not self._routed(each, now))))
 
-    def is_here(self, host: str, now: float) -> bool:
+    def is_own(self, host: str, now: float) -> bool:
         """Whether this is an address of this host."""
-        return self._own_links(now).are_here(host)
+        return self._own_links(now).is_own(host)
 
     def _own_links(self, now: float) -> LocalNetworks:
-        if now - self._links_read_at >= ROUTE_KEEP:
-            self._links, self._links_read_at = read_links(), now
+        if now - self._links_read_at >= ROUTE_CACHE_TIME:
+            self._links, self._links_read_at = read_local_networks(), now
         return self._links
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this host with this UDP port."""
-        return tuple(Endpoint(host, port) for host in sorted(read_links().own))
+        return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         """Some of the addresses in packets that passed an interface since the last call."""
-        if self._talkers is None:
-            self._talkers = Talkers(interface)
-        return self._talkers.seen()
+        if self._traffic is None:
+            self._traffic = TrafficSample(interface)
+        return self._traffic.addresses()
 
     def traffic_descriptor(self) -> int | None:
         """The file descriptor that becomes readable when a packet passes the interface given to `recent_addresses`.
         None if there is none."""
-        return self._talkers.descriptor if self._talkers is not None else None
+        return self._traffic.descriptor if self._traffic is not None else None
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Send an echo request through an interface. `size` is the size of the packet in bytes."""
@@ -108,19 +108,19 @@ class Resolver:
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         """Send a UDP packet to these endpoints, from another port than WireGuard's."""
-        self._knocks.send(packet, endpoints)
+        self._udp_probes.send(packet, endpoints)
 
     def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to `send_from_other_port` since the last call, each with its source."""
-        return self._knocks.answers()
+        return self._udp_probes.answers()
 
     def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
         with self._lock:
             for host in {nat64.NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():
-                asked, addresses = self._names[host]
-                if now - asked >= ASK_SOON:
-                    self._names[host] = (min(asked, now - KEEP), addresses)
+                resolved_at, addresses = self._names[host]
+                if now - resolved_at >= MIN_REFRESH_INTERVAL:
+                    self._names[host] = (min(resolved_at, now - CACHE_TIME), addresses)
         self.endpoints(endpoints, now)
 
     def endpoints(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
@@ -131,7 +131,7 @@ class Resolver:
             if _is_literal(endpoint.host):
                 found.append(endpoint)
             else:
-                found += [Endpoint(address, endpoint.port) for address in self._known(endpoint.host, now)]
+                found += [Endpoint(address, endpoint.port) for address in self._cached_addresses(endpoint.host, now)]
         if self._routed(_IPV4_OUTSIDE, now) or all(":" in each.host or self._routed(each, now) for each in found):
             return tuple(found)
         return self._translated(found, now)
@@ -139,7 +139,7 @@ class Resolver:
     def _translated(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """For a host that has only IPv6: replaces each IPv4 address by the addresses at which a NAT64 forwards to
         it."""
-        translators = nat64.prefixes(self._known(nat64.NAME, now))
+        translators = nat64.prefixes(self._cached_addresses(nat64.NAME, now))
         if nat64.NAME not in self._names and not any(self._routed(each, now) for each in known):
             # The first lookup of the translator is still running. A connection to one of these addresses would fail
             # now.
@@ -166,30 +166,30 @@ class Resolver:
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
         with self._lock:
-            nameless = {host for host, (_, addresses) in self._names.items() if not addresses} - self._asking
+            nameless = {host for host, (_, addresses) in self._names.items() if not addresses} - self._pending
         return tuple(endpoint for endpoint in endpoints if endpoint.host in nameless)
 
     def close(self) -> None:
         self._closed = True
-        self._knocks.close()
-        for each in (self._talkers, self._pings):
+        self._udp_probes.close()
+        for each in (self._traffic, self._pings):
             if each is not None:
                 each.close()
         if self._pool is not None:
             self._pool.shutdown(wait=False, cancel_futures=True)
 
-    def _known(self, host: str, now: float) -> tuple[str, ...]:
+    def _cached_addresses(self, host: str, now: float) -> tuple[str, ...]:
         with self._lock:
-            asked, addresses = self._names.get(host, (-KEEP, ()))
-            stale = now - asked > (KEEP if addresses else ASK_AGAIN)
-            if stale and host not in self._asking and not self._closed and len(self._asking) < MOST:
-                self._asking.add(host)
+            resolved_at, addresses = self._names.get(host, (-CACHE_TIME, ()))
+            stale = now - resolved_at > (CACHE_TIME if addresses else RETRY_AFTER)
+            if stale and host not in self._pending and not self._closed and len(self._pending) < MAX_CACHED:
+                self._pending.add(host)
                 if self._pool is None:
                     self._pool = ThreadPoolExecutor(2, "resolver")
-                self._pool.submit(self._ask, host)
+                self._pool.submit(self._look_up, host)
         return addresses
 
-    def _ask(self, host: str) -> None:
+    def _look_up(self, host: str) -> None:
         addresses: tuple[str, ...] = ()
         with suppress(LocalError):
             addresses = (
@@ -198,18 +198,18 @@ class Resolver:
         with self._lock:
             _, before = self._names.pop(host, (0.0, None))
             self._names[host] = (time.monotonic(), addresses or before or ())
-            self._asking.discard(host)
-            while len(self._names) > MOST:
+            self._pending.discard(host)
+            while len(self._names) > MAX_CACHED:
                 self._names.popitem(last=False)
         if (addresses or before is None) and addresses != before and not self._closed:
             self._notify()
 
     def _routed(self, endpoint: Endpoint, now: float) -> bool:
-        checked_at, found = self._routes.get(endpoint, (-ROUTE_KEEP, False))
-        if now - checked_at >= ROUTE_KEEP:
+        checked_at, found = self._routes.get(endpoint, (-ROUTE_CACHE_TIME, False))
+        if now - checked_at >= ROUTE_CACHE_TIME:
             found = reachable(endpoint)
             self._routes[endpoint] = (now, found)
-            if len(self._routes) > MOST:
+            if len(self._routes) > MAX_CACHED:
                 self._routes.popitem(last=False)
         return found
 

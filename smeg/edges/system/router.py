@@ -11,22 +11,21 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv6Address
-from pathlib import Path
+from ipaddress import IPv6Address
 from typing import Protocol
 
 from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.host_routes import default_routes
 
 OwnPort = tuple[str, int]
 """`TCP` or `UDP`, and the number of a port of this host."""
-ASKED_AT = 5351
+REQUEST_PORT = 5351
 """The UDP port on which routers receive requests."""
-ANNOUNCED = "224.0.0.1", 5350
+ANNOUNCEMENTS = "224.0.0.1", 5350
 """The multicast group and port to which a router announces a restart or a new external address."""
-WAITS = (0.25, 0.5, 1.0, 2.0)
+TIMEOUTS = (0.25, 0.5, 1.0, 2.0)
 """seconds to wait for an answer after each transmission of the request."""
-_LARGEST = 1100
-_READ_AT_ONCE = 64
+_MAX_PACKET = 1100
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,14 +41,14 @@ class Opened:
 class PortOpener(Protocol):
     """A client for one router and one protocol."""
 
-    def open(self, port: OwnPort, outer: int, seconds: int) -> Opened | None:
-        """Have the router forward its external port `outer` to `port` of this host. The router may choose another
+    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
+        """Have the router forward its external port `external` to `port` of this host. The router may choose another
         external port. The same request again renews the mapping.
 
         Returns None if the router does not support the protocol or does not answer. Raises `RemoteError` if it
         refuses."""
 
-    def close(self, port: OwnPort, outer: int) -> bool:
+    def close(self, port: OwnPort, external: int) -> bool:
         """End the mapping. Returns whether the router has answered."""
 
     def has_forgotten(self) -> bool:
@@ -64,7 +63,7 @@ class Epoch:
         self._last: tuple[float, int] | None = None
         self._broken = False
 
-    def see(self, age: int, now: float) -> None:
+    def observe(self, age: int, now: float) -> None:
         """An answer with the epoch time `age` in seconds has arrived. `now` is from a clock that also runs while this
         host is suspended."""
         if self._last is not None:
@@ -83,38 +82,29 @@ def exchange(router: str, packet: Callable[[bytes], bytes]) -> bytes:
     """Send a request to a router, and return its answer, which is empty if there is none. `packet` makes the request
     from the address of this host, which is given as an IPv4-mapped IPv6 address."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one, suppress(OSError):
-        one.connect((router, ASKED_AT))
-        asked = packet(IPv6Address(f"::ffff:{one.getsockname()[0]}").packed)
-        for seconds in WAITS:
-            one.send(asked)
+        one.connect((router, REQUEST_PORT))
+        request = packet(IPv6Address(f"::ffff:{one.getsockname()[0]}").packed)
+        for seconds in TIMEOUTS:
+            one.send(request)
             one.settimeout(seconds)
             with suppress(TimeoutError):
-                return one.recv(_LARGEST)
+                return one.recv(_MAX_PACKET)
     return b""
 
 
 def listen_for_announcements() -> socket.socket | None:
-    """A socket that becomes readable when a router announces something. None if this host cannot listen for that."""
+    """A socket that becomes readable when a router announces something. None if this host cannot listen for that.
+
+    Anybody can send such packets, so they are only a reason to ask the router."""
     one = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         # Other programs of this host may use the same port.
         one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        one.bind(ANNOUNCED)
+        one.bind(ANNOUNCEMENTS)
     except OSError:
         one.close()
         return None
     return one
-
-
-def has_announced(listening: socket.socket) -> bool:
-    """Whether anything has arrived since the last call. Anybody can send such packets, so they are only a reason to ask
-    the router."""
-    found = False
-    with suppress(BlockingIOError):
-        for _ in range(_READ_AT_ONCE):
-            listening.recv(_LARGEST)
-            found = True
-    return found
 
 
 def clock() -> float:
@@ -124,16 +114,11 @@ def clock() -> float:
 
 def default_router() -> str | None:
     """The IPv4 address of the router through which this host sends to the outside."""
-    with suppress(OSError):
-        for line in Path("/proc/net/route").read_text().splitlines()[1:]:
-            _, destination, gateway, _, _, _, _, mask, *_ = line.split()
-            if int(destination, 16) == int(mask, 16) == 0 and int(gateway, 16):
-                return str(IPv4Address(int(gateway, 16).to_bytes(4, "little")))
-    return None
+    return next((route.gateway for route in default_routes(4) if route.gateway), None)
 
 
 def own_address(router: str) -> str:
     """This host's address in the router's network. Raises `OSError` if no route leads there."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
-        one.connect((router, ASKED_AT))
+        one.connect((router, REQUEST_PORT))
         return str(one.getsockname()[0])

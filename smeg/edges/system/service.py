@@ -21,6 +21,7 @@ from contextlib import suppress
 from importlib import resources
 from pathlib import Path
 
+from smeg.edges.system.commands import run
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError, Problem
@@ -28,7 +29,7 @@ from smeg.errors import LocalError, Problem
 NAME = "smeg-node"
 API = "smeg-api"
 """The program, and also its user and group."""
-_BESIDE = {NAME: ("smeg-exit",)}
+_COMPANIONS = {NAME: ("smeg-exit",)}
 """The units that are installed, enabled and removed together with that of a program."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """The folder for units of installations without a package. An administrator's units in /etc take precedence:
@@ -39,7 +40,7 @@ _BOOTED = Path("/run/systemd/system")
 """This folder exists while systemd runs the machine: sd_booted(3). It may also contain units."""
 _ENABLED = Path("/etc/systemd/system")
 """The folder with links to the units that start at boot."""
-_SYSTEMCTL_SECONDS = 60.0
+_TIMEOUT = 60.0
 _ERROR = re.compile(r"^error: (.+?)(?:\nhint: ([^\n]+))?\s*\Z", re.DOTALL | re.MULTILINE)
 _MAX_LOG = 1024 * 1024
 """bytes. If the log is larger, the next start begins a new one."""
@@ -66,7 +67,7 @@ class Systemd:
     def __init__(self, name: str = NAME) -> None:
         self._name = name
         self._unit = f"{name}.service"
-        self._beside = _BESIDE.get(name, ())
+        self._companions = _COMPANIONS.get(name, ())
         self.log = f"journalctl --unit {name}"
         """The command that shows why the program did not start."""
 
@@ -88,7 +89,7 @@ class Systemd:
 
     def restart(self) -> None:
         self._refresh()
-        if _asked("is-enabled", self._unit) == "enabled":
+        if _query("is-enabled", self._unit) == "enabled":
             # An earlier version may have had fewer units.
             _systemctl("enable", self._unit)
         self._begin("restart")
@@ -109,7 +110,7 @@ class Systemd:
         _systemctl("stop", self._unit)
         if self.at_boot:
             _systemctl("disable", self._unit)
-        for name in (self._name, *self._beside):
+        for name in (self._name, *self._companions):
             for folder in (UNITS, _BOOTED):
                 (folder / f"{name}.service").unlink(missing_ok=True)
         _systemctl("daemon-reload")
@@ -121,11 +122,11 @@ class Systemd:
 
     @property
     def runs(self) -> bool:
-        return _asked("is-active", self._unit) == "active"
+        return _query("is-active", self._unit) == "active"
 
     def _file(self) -> str:
         """The path of the unit file that systemd uses; empty if it has none."""
-        return _asked("show", "--property=FragmentPath", "--value", self._unit)
+        return _query("show", "--property=FragmentPath", "--value", self._unit)
 
     def _refresh(self) -> None:
         # Files in /run are lost at a restart of the machine, so they are the second choice.
@@ -134,7 +135,7 @@ class Systemd:
         # unchanged.
         if self._file() not in ("", str(folder / self._unit)):
             return
-        texts = {folder / f"{name}.service": unit_text(name) for name in (*self._beside, self._name)}
+        texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
         changed = {own: text for own, text in texts.items() if not own.exists() or own.read_text() != text}
         for own, text in changed.items():
             _write(own, text)
@@ -144,10 +145,10 @@ class Systemd:
     def ended(self) -> Problem | None:
         """Why the program could not start; None while it may still start."""
         # After a failure, systemd restarts the program again and again.
-        if _asked("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
+        if _query("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
             return None
-        run = _asked("show", "--property=InvocationID", "--value", self._unit)
-        output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={run}")).stdout
+        invocation = _query("show", "--property=InvocationID", "--value", self._unit)
+        output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
         return why_ended(output, f"systemd reports that {self._name} has failed", self.log)
 
 
@@ -160,7 +161,7 @@ class Background:
     def __init__(self, control: Path, log: Path) -> None:
         self._control = control
         self._file = log
-        self._begins = 0
+        self._log_offset = 0
         """The position in the log at which the output of this process begins, in bytes."""
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -178,7 +179,7 @@ class Background:
             if self._file.exists() and self._file.stat().st_size > _MAX_LOG:
                 self._file.replace(self._file.with_suffix(".log.1"))
             with open(os.open(self._file, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_NOFOLLOW, 0o640), "ab") as log:
-                self._begins = log.tell()
+                self._log_offset = log.tell()
                 self._process = subprocess.Popen(
                     [program()], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd="/", start_new_session=True
                 )
@@ -209,7 +210,7 @@ class Background:
         """See `Systemd.ended`."""
         if self._process is None or self._process.poll() is None:
             return None
-        output = self._file.read_bytes()[self._begins :].decode(errors="replace")
+        output = self._file.read_bytes()[self._log_offset :].decode(errors="replace")
         return why_ended(output, f"{NAME} stopped immediately", self.log)
 
 
@@ -244,20 +245,10 @@ def make_api_user() -> bool:
     with suppress(KeyError):
         pwd.getpwnam(API)
         return False
-    command = [
-        "useradd",
-        "--system",
-        "--user-group",
-        "--home-dir",
-        f"/var/lib/{API}",
-        "--shell",
-        "/usr/sbin/nologin",
-        API,
-    ]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode:
-        message = f"cannot create the user {API}: {' '.join(done.stderr.split())}"
-        raise LocalError("user-failed", message, "create a system user and a group of this name")
+    options = ["--system", "--user-group", "--home-dir", f"/var/lib/{API}", "--shell", "/usr/sbin/nologin"]
+    if error := run(["useradd", *options, API], timeout=_TIMEOUT).error:
+        hint = "create a system user and a group of this name"
+        raise LocalError("user-failed", f"cannot create the user {API}: {error}", hint)
     return True
 
 
@@ -271,26 +262,21 @@ def add_to_group(user: str, group: str) -> bool:
     new = all(each.gr_name != group for each in grp.getgrall())
     create = ["groupadd", "--system", group]
     for command in (*([create] if new else []), ["usermod", "--append", "--groups", group, user]):
-        try:
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            why = " ".join(done.stderr.split()) if done.returncode else ""
-        except FileNotFoundError:
-            why = f"{command[0]} is not installed"
-        if why:
+        if error := run(command, timeout=_TIMEOUT).error:
             hint = f"create a group {group} with this user in it, then run `smeg-cli service restart`"
-            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {why}", hint)
+            raise LocalError("user-failed", f"cannot add {user} to the group {group}: {error}", hint)
     return new
 
 
 def _listener(path: Path) -> int | None:
     """The PID of the process that listens on a Unix socket; None if there is none."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as asking:
-        asking.settimeout(1.0)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
+        client.settimeout(1.0)
         try:
-            asking.connect(str(path))
+            client.connect(str(path))
         except OSError:
             return None
-        credentials = asking.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
+        credentials = client.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     pid = int(struct.unpack("3i", credentials)[0])
     return pid if pid > 0 else None
 
@@ -313,13 +299,13 @@ def _systemctl(*argv: str) -> None:
         )
 
 
-def _asked(*argv: str) -> str:
+def _query(*argv: str) -> str:
     return _run(("systemctl", *argv)).stdout.strip()
 
 
 def _run(command: Sequence[str]) -> subprocess.CompletedProcess[str]:
     try:
-        return subprocess.run(command, capture_output=True, text=True, timeout=_SYSTEMCTL_SECONDS, check=False)
+        return subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:
         message = f"{' '.join(command)} failed: {error}"
         raise LocalError("systemctl-failed", message, "see `journalctl --catalog`") from error

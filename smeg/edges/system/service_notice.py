@@ -12,9 +12,9 @@ from contextlib import suppress
 from smeg.edges.system.interfaces import ipv6_addresses
 
 READY, STOPPING = "READY=1", "STOPPING=1"
-LONGEST = 10.0
+READY_TIMEOUT = 10.0
 """seconds that a start may wait until addresses are usable."""
-LOOK_EVERY = 0.05
+POLL_EVERY = 0.05
 
 
 def notify(state: str) -> None:
@@ -29,15 +29,15 @@ def notify(state: str) -> None:
 
 def notify_ready(interfaces: Collection[str]) -> None:
     """Report that this service is ready, as soon as programs can bind the addresses of these interfaces, or after
-    `LONGEST`. Does not block. Services that need the addresses start only then."""
+    `READY_TIMEOUT`. Does not block. Services that need the addresses start only then."""
     if "NOTIFY_SOCKET" in os.environ:
         threading.Thread(target=_await_addresses, args=(frozenset(interfaces),), name="ready", daemon=True).start()
 
 
 def _await_addresses(interfaces: frozenset[str]) -> None:
-    end = time.monotonic() + LONGEST
+    end = time.monotonic() + READY_TIMEOUT
     while time.monotonic() < end and not interfaces <= _usable():
-        time.sleep(LOOK_EVERY)
+        time.sleep(POLL_EVERY)
     notify(READY)
 
 

@@ -16,12 +16,12 @@ from threading import Thread
 
 from smeg.names.zone import SHORT
 
-KEEP = 300.0
+CACHE_TIME = 300.0
 """seconds for which an answer is valid. With more names it is valid for longer, so that at most one name per second is
 looked up again."""
-TRY_AGAIN = 30.0
+RETRY_AFTER = 30.0
 """seconds until the next lookup if the resolver did not answer."""
-MOST = 8
+MAX_LOOKUPS = 8
 """The most names that are looked up at the same time. Some resolvers take seconds to report that a name does not
 exist."""
 Network = IPv4Network | IPv6Network
@@ -37,10 +37,10 @@ class ShortNames:
         self._configured = ""
         """The content of the resolver's configuration file at the last call of `known`."""
         self._answers: dict[str, bool] = {}
-        self._asked: dict[str, float] = {}
+        self._resolved_at: dict[str, float] = {}
         """When the last answer for each name came."""
-        self._try_again_at = 0.0
-        self._asking: set[str] = set()
+        self._retry_at = 0.0
+        self._pending: set[str] = set()
 
     def known(self, labels: Collection[str], meshes: Collection[Network], now: float) -> frozenset[str]:
         """The names among `labels` that resolve to an address outside the meshes, as far as the answers have come.
@@ -51,27 +51,29 @@ class ShortNames:
         with suppress(OSError):
             configured = self._configuration.read_text(errors="replace")
         if configured != self._configured:
-            self._configured, self._asked, self._try_again_at = configured, {}, now
+            self._configured, self._resolved_at, self._retry_at = configured, {}, now
         domains = search_domains(configured)
-        keep = max(KEEP, len(labels))
-        due = [label for label in labels if now - self._asked.get(label, -keep) >= keep]
-        if now >= self._try_again_at:
-            for label in [label for label in due if label not in self._asking][: MOST - len(self._asking)]:
-                self._asking.add(label)
-                asked = (label, domains, tuple(meshes), self._asked)
-                Thread(target=self._ask, args=asked, name=f"short name {label}", daemon=True).start()
+        keep = max(CACHE_TIME, len(labels))
+        due = [label for label in labels if now - self._resolved_at.get(label, -keep) >= keep]
+        if now >= self._retry_at:
+            for label in [label for label in due if label not in self._pending][: MAX_LOOKUPS - len(self._pending)]:
+                self._pending.add(label)
+                arguments = (label, domains, tuple(meshes), self._resolved_at)
+                Thread(target=self._look_up, args=arguments, name=f"short name {label}", daemon=True).start()
         return frozenset(label for label in labels if self._answers.get(label, bool(domains)))
 
-    def _ask(self, label: str, domains: tuple[str, ...], meshes: tuple[Network, ...], asked: dict[str, float]) -> None:
-        """`asked` gets the time of the answer. If the configuration has changed meanwhile, it is no longer in use, so
-        the name is looked up again."""
+    def _look_up(
+        self, label: str, domains: tuple[str, ...], meshes: tuple[Network, ...], resolved_at: dict[str, float]
+    ) -> None:
+        """`resolved_at` gets the time of the answer. If the configuration has changed meanwhile, it is no longer in
+        use, so the name is looked up again."""
         found = _leads_elsewhere(label, domains, meshes)
         if found is None:
-            self._try_again_at = time.monotonic() + TRY_AGAIN
+            self._retry_at = time.monotonic() + RETRY_AFTER
         else:
             self._answers[label] = found
-            asked[label] = time.monotonic()
-        self._asking.discard(label)
+            resolved_at[label] = time.monotonic()
+        self._pending.discard(label)
         self._changed()
 
 

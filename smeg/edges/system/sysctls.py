@@ -1,4 +1,4 @@
-"""The kernel's settings for forwarding packets, as files under /proc/sys/net/ipv6/conf."""
+"""Reads the files of /proc and /sys, and changes the kernel's settings for forwarding packets."""
 
 from __future__ import annotations
 
@@ -11,11 +11,18 @@ CONF = Path("/proc/sys/net/ipv6/conf")
 _ALSO_AS_ROUTER = "2"
 
 
+def read_kernel_file(path: Path | str) -> str:
+    """Empty if the kernel does not have the file."""
+    try:
+        return Path(path).read_text().strip()
+    except OSError:
+        return ""
+
+
 def read_forwarding(interface: str) -> Forwarding:
-    """Whether forwarding is on for the host and for an interface. Raises `LocalError`: `device-gone`,
-    `device-failed`."""
-    forced = _read(CONF / interface / "force_forwarding")
-    return Forwarding(_read(CONF / "all" / "forwarding") == "1", None if forced is None else forced == "1")
+    """Whether forwarding is on for the host and for an interface."""
+    forced = read_kernel_file(CONF / interface / "force_forwarding")
+    return Forwarding(read_kernel_file(CONF / "all" / "forwarding") == "1", forced == "1" if forced else None)
 
 
 def turn_on(setting: Setting, interface: str) -> None:
@@ -27,17 +34,9 @@ def turn_on(setting: Setting, interface: str) -> None:
             # A host that forwards packets ignores router advertisements by default, and would lose a default route that
             # it has from one. The value 2 makes it accept them all the same.
             for folder in sorted(CONF.iterdir()):
-                if _read(folder / "accept_ra") == "1":
+                if read_kernel_file(folder / "accept_ra") == "1":
                     _write(folder / "accept_ra", _ALSO_AS_ROUTER)
             _write(CONF / "all" / "forwarding", "1")
-
-
-def _read(path: Path) -> str | None:
-    """The value of a setting; None if the kernel does not have it."""
-    try:
-        return path.read_text().strip()
-    except OSError:
-        return None
 
 
 def _write(path: Path, value: str) -> None:

@@ -1,7 +1,7 @@
 """The underlay, the network beneath the meshes: this host's addresses in it, name resolution, and route lookups.
 
 `connect` opens connections. Everything else only asks the kernel, the system's resolver, and for NAT64 the routers on
-the link. Addresses of mesh interfaces are never offered, because a mesh cannot be reached through itself.
+the link. Addresses of mesh interfaces are never published, because a mesh cannot be reached through itself.
 """
 
 from __future__ import annotations
@@ -23,22 +23,21 @@ from smeg.edges.system.interfaces import (
     HostAddress,
     ipv4_addresses,
     ipv6_addresses,
-    leads_to_nobody,
+    is_internal,
 )
 from smeg.edges.system.nameservers import ask_outside
-from smeg.edges.system.router_advertisements import advertised_prefixes
+from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.errors import LocalError
-from smeg.model.device import MARK
 from smeg.public_addresses import is_public
 
-__all__ = ["MESH_PREFIX", "connect", "leads_into_mesh", "local_addresses", "nat64_addresses", "reachable", "resolve"]
+__all__ = ["MESH_PREFIX"]
 
 RESOLVE_SECONDS = 5.0
 MAX_RESOLVING = 8
 """The most lookups at the same time. If the resolver hangs, each lookup keeps its thread until the resolver gives
 up."""
 
-_IPV6_ADDR_PREFERENCES, _PREFER_LASTING = 72, 2
+_IPV6_ADDR_PREFERENCES, _PREFER_PERMANENT = 72, 2
 """From linux/in6.h. IPV6_PREFER_SRC_PUBLIC: prefer a permanent source address to a temporary one."""
 _OUTSIDE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
@@ -56,15 +55,17 @@ def local_addresses() -> tuple[str, ...]:
     are used only if there are no others.
     """
     four, six = _source_of(socket.AF_INET), _source_of(socket.AF_INET6)
-    return tuple(str(address) for address in (*_offered(ipv4_addresses(), four), *_offered(ipv6_addresses(), six)))
+    return tuple(
+        str(address) for address in (*_publishable(ipv4_addresses(), four), *_publishable(ipv6_addresses(), six))
+    )
 
 
-def _offered(
+def _publishable(
     listed: Sequence[HostAddress[Address]], source: IPv4Address | IPv6Address | None
 ) -> list[IPv4Address | IPv6Address]:
     """`source` is the source address of packets to the internet."""
     possible = [each for each in listed if each.is_routable and not each.in_mesh]
-    useful = [each for each in possible if not leads_to_nobody(each.interface)]
+    useful = [each for each in possible if not is_internal(each.interface)]
     found: list[IPv4Address | IPv6Address] = [each.address for each in useful]
     if source is not None:
         # `ipv4_addresses` lists only the first address of each interface. So an address that is not listed is a further
@@ -74,8 +75,8 @@ def _offered(
         only_public = is_public(source) and not any(map(is_public, found))
         if source not in listed_elsewhere or (only_public and source in {each.address for each in possible}):
             return [source]
-    lasting: list[IPv4Address | IPv6Address] = [each.address for each in useful if not each.temporary]
-    return list(dict.fromkeys(lasting or found or [each.address for each in possible]))
+    permanent: list[IPv4Address | IPv6Address] = [each.address for each in useful if not each.temporary]
+    return list(dict.fromkeys(permanent or found or [each.address for each in possible]))
 
 
 def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[Endpoint, ...]:
@@ -91,7 +92,7 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
     if not _resolving.acquire(blocking=False):
         raise _unresolvable(host, f"{MAX_RESOLVING} other names are already being looked up")
     answers: SimpleQueue[tuple[str, ...] | str] = SimpleQueue()
-    Thread(target=_ask, args=(host, answers), name=f"resolve {host}", daemon=True).start()
+    Thread(target=_look_up, args=(host, answers), name=f"resolve {host}", daemon=True).start()
     try:
         answer = answers.get(timeout=timeout)
     except Empty:
@@ -124,11 +125,9 @@ def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
 def _connection(endpoint: Endpoint, seconds: float) -> socket.socket:
     """A TCP connection that does not go through a mesh. Raises `OSError`."""
     failure = OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
-    for family, kind, protocol, _, address in socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM):
-        one = socket.socket(family, kind, protocol)
+    for family, kind, _, _, address in socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM):
+        one = underlay_socket(family, kind)
         try:
-            with suppress(PermissionError):
-                one.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
             one.settimeout(seconds)
             one.connect(address)
         except OSError as error:
@@ -146,7 +145,9 @@ def nat64_addresses() -> tuple[str, ...]:
         found = tuple(endpoint.host for endpoint in resolve(nat64.NAME, _ANY_PORT))
         if nat64.prefixes(found):
             return found
-    return tuple(host for prefix in advertised_prefixes() for host in nat64.reached_at(nat64.ITS_ADDRESS, [prefix]))
+    return tuple(
+        host for prefix in nat64.advertised_prefixes() for host in nat64.reached_at(nat64.ADDRESS_OF_NAME, [prefix])
+    )
 
 
 def is_translated(endpoint: Endpoint) -> bool:
@@ -171,12 +172,9 @@ def source_address(endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
     route."""
     try:
         address = ip_address(endpoint.host)
-        with socket.socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
-            # With the firewall mark of WireGuard's own packets, a default route through a mesh is ignored.
-            with suppress(PermissionError):
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+        with underlay_socket(family_of(endpoint.host), socket.SOCK_DGRAM) as probe:
             if address.version == 6:
-                probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _PREFER_LASTING)
+                probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _PREFER_PERMANENT)
             probe.connect((endpoint.host, endpoint.port))
             return ip_address(probe.getsockname()[0].partition("%")[0])
     except (OSError, ValueError, OverflowError):
@@ -192,7 +190,7 @@ def _literal(text: str) -> str:
     return str(address)
 
 
-def _ask(host: str, answers: SimpleQueue[tuple[str, ...] | str]) -> None:
+def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | str]) -> None:
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
         answers.put(tuple(dict.fromkeys(_literals(found))) or "no usable address")

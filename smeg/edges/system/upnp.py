@@ -1,19 +1,51 @@
-"""Opens ports by UPnP (Internet Gateway Device, versions 1 and 2), which most home routers support."""
+"""Opens ports by UPnP (Internet Gateway Device, versions 1 and 2), which most home routers support.
+
+A search (SSDP) finds the router, which describes its services in XML and answers requests in XML (SOAP), as in UPnP
+Device Architecture 1.1. Only answers from the default router of this host are accepted, and no request goes to any
+other address that it names.
+"""
 
 from __future__ import annotations
 
+import socket
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
+from html import escape
+from http.client import HTTPConnection, HTTPException
 from ipaddress import IPv4Address
 from itertools import chain
+from urllib.parse import urljoin, urlsplit
+from xml.etree import ElementTree
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Opened, OwnPort, own_address
-from smeg.edges.system.upnp_services import Service, ServiceError, find_services
 from smeg.errors import RemoteError
 
-TRIED = 16
+MAX_PORTS_TRIED = 16
 """The most external ports that are tried one after another. Other hosts behind the router may use the first ones."""
 _NOT_ALLOWED, _NO_SUCH_ENTRY = "606", "714"
+SEARCHES = 2
+SEARCH_TIMEOUT = 1.0
+"""seconds to wait for an answer to each search."""
+HTTP_TIMEOUT = 5.0
+"""seconds to wait for an answer by HTTP."""
+SSDP_PORT = 1900
+_SSDP_GROUP = "239.255.255.250"
+_GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
+_SEARCH = (
+    f'M-SEARCH * HTTP/1.1\r\nHOST: {_SSDP_GROUP}:{SSDP_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: {_GATEWAY}\r\n\r\n'
+)
+_KINDS = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
+_REQUEST = (
+    '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"'
+    ' s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>'
+    '<u:{action} xmlns:u="{service}">{arguments}</u:{action}></s:Body></s:Envelope>\r\n'
+)
+_MAX_BYTES = 256 * 1024
+"""The most bytes that are read of an answer."""
+_MAX_ANSWERS = 64
+"""The most answers that are read for one search. Other devices may answer, too."""
 
 
 class Upnp:
@@ -26,7 +58,7 @@ class Upnp:
         """The protocols and external ports that the router forwards to this host, as far as is known."""
         self._forgot = False
 
-    def open(self, port: OwnPort, outer: int, seconds: int) -> Opened | None:
+    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
         """See `PortOpener.open`."""
         connected = self._connected()
         if connected is None:
@@ -34,7 +66,7 @@ class Upnp:
         service, outside = connected
         problem = "other hosts have them"
         with suppress(OSError):
-            for each in dict.fromkeys((outer, *range(port[1], min(port[1] + TRIED, 65536)))):
+            for each in dict.fromkeys((external, *range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536)))):
                 try:
                     if self._is_free(service, port, each):
                         return Opened(Endpoint(outside, each), self._add(service, port, each, seconds))
@@ -45,13 +77,13 @@ class Upnp:
             raise RemoteError("port-refused", f"the router opens no port for {port[0]} {port[1]}: {problem}")
         return None
 
-    def close(self, port: OwnPort, outer: int) -> bool:
-        self._opened.discard((port[0], outer))
+    def close(self, port: OwnPort, external: int) -> bool:
+        self._opened.discard((port[0], external))
         if self._service is None:
             return False
         with suppress(OSError):
             with suppress(ServiceError):
-                self._service.ask("DeletePortMapping", **_entry(port[0], outer))
+                self._service.call("DeletePortMapping", **_entry(port[0], external))
             return True
         return False
 
@@ -65,46 +97,133 @@ class Upnp:
         self._service = None
         for service in chain(known, find_services(self._router)):
             with suppress(OSError, ServiceError, ValueError):
-                address = IPv4Address(service.ask("GetExternalIPAddress").get("NewExternalIPAddress", ""))
+                address = IPv4Address(service.call("GetExternalIPAddress").get("NewExternalIPAddress", ""))
                 self._service = service
                 return service, str(address)
         return None
 
-    def _is_free(self, service: Service, port: OwnPort, outer: int) -> bool:
+    def _is_free(self, service: Service, port: OwnPort, external: int) -> bool:
         """Whether an external port is unused, or is already forwarded to `port` of this host."""
         try:
-            entry = service.ask("GetSpecificPortMappingEntry", **_entry(port[0], outer))
+            entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
         except ServiceError as error:
-            if error.code == _NO_SUCH_ENTRY and (port[0], outer) in self._opened:
+            if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._opened:
                 self._forgot = True
             # Some routers do not support this query. They refuse later to add a port that another host uses.
             return True
         own = own_address(self._router), str(port[1])
         return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
 
-    def _add(self, service: Service, port: OwnPort, outer: int, seconds: int) -> int:
+    def _add(self, service: Service, port: OwnPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
         mapping: dict[str, object] = {
-            **_entry(port[0], outer),
+            **_entry(port[0], external),
             "NewInternalPort": port[1],
             "NewInternalClient": own_address(self._router),
             "NewEnabled": 1,
             "NewPortMappingDescription": "smegmesh",
         }
         try:
-            service.ask("AddPortMapping", **mapping, NewLeaseDuration=seconds)
+            service.call("AddPortMapping", **mapping, NewLeaseDuration=seconds)
         except ServiceError:
             # Some routers support only mappings that do not expire, and not all of them return the specific error for
             # that.
-            service.ask("AddPortMapping", **mapping, NewLeaseDuration=0)
+            service.call("AddPortMapping", **mapping, NewLeaseDuration=0)
             seconds = 0
-        self._opened.add((port[0], outer))
+        self._opened.add((port[0], external))
         with suppress(ServiceError, ValueError):
-            entry = service.ask("GetSpecificPortMappingEntry", **_entry(port[0], outer))
+            entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
             return int(entry.get("NewLeaseDuration", seconds))
         return seconds
 
 
-def _entry(protocol: str, outer: int) -> dict[str, object]:
+def _entry(protocol: str, external: int) -> dict[str, object]:
     """The arguments that identify a mapping, in the order that routers expect."""
-    return {"NewRemoteHost": "", "NewExternalPort": outer, "NewProtocol": protocol}
+    return {"NewRemoteHost": "", "NewExternalPort": external, "NewProtocol": protocol}
+
+
+class ServiceError(Exception):
+    """The router refuses a request. `code` is an error code of UPnP, or else the HTTP status."""
+
+    def __init__(self, code: str, why: str) -> None:
+        super().__init__(f"{why or 'no reason given'} (UPnP error {code})")
+        self.code = code
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    router: str
+    kind: str
+    url: str
+
+    def call(self, action: str, **arguments: object) -> dict[str, str]:
+        """Call an action. Returns the values in the answer by name. Raises `ServiceError`, and `OSError` if there is no
+        valid answer."""
+        inside = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
+        body = _REQUEST.format(action=action, service=self.kind, arguments=inside)
+        headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
+        status, answer = _request(self.router, "POST", self.url, body, headers)
+        values = {_name(each): (each.text or "").strip() for each in answer.iter()}
+        if status != 200:
+            raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
+        return values
+
+
+def find_services(router: str) -> Iterator[Service]:
+    """The services of the router that open ports. A router may have several, of which only one is connected."""
+    with suppress(OSError):
+        for location in _locations(router):
+            _, description = _request(router, "GET", location)
+            base = next((each.text for each in description.iter() if _name(each) == "URLBase" and each.text), location)
+            for each in description.iter():
+                values = {_name(value): (value.text or "").strip() for value in each}
+                if values.get("serviceType", "").startswith(_KINDS) and "controlURL" in values:
+                    yield Service(router, values["serviceType"], urljoin(base, values["controlURL"]))
+
+
+def _locations(router: str) -> list[str]:
+    """The URLs of the router's description."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
+        one.bind((own_address(router), 0))
+        one.settimeout(SEARCH_TIMEOUT)
+        for _ in range(SEARCHES):
+            # Search by unicast and by multicast. Many firewalls let in only answers to unicast, and some routers answer
+            # only to multicast.
+            for address in (router, _SSDP_GROUP):
+                one.sendto(_SEARCH.encode(), (address, SSDP_PORT))
+            with suppress(TimeoutError):
+                for _ in range(_MAX_ANSWERS):
+                    answer, sender = one.recvfrom(_MAX_BYTES)
+                    lines = (line.partition(":") for line in answer.decode("latin-1").splitlines())
+                    found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
+                    if found and sender[0] == router:
+                        return found
+    return []
+
+
+def _request(
+    router: str, method: str, url: str, body: str | None = None, headers: Mapping[str, str] | None = None
+) -> tuple[int, ElementTree.Element]:
+    """The HTTP status and the XML of an answer. Raises `OSError`, also if the answer is malformed."""
+    try:
+        parts = urlsplit(url)
+        if parts.scheme != "http" or parts.hostname != router:
+            raise ConnectionError(f"{url} is not on the router")
+        connection = HTTPConnection(router, parts.port or 80, timeout=HTTP_TIMEOUT)
+        try:
+            connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
+            answer = connection.getresponse()
+            text = answer.read(_MAX_BYTES)
+        finally:
+            connection.close()
+        if b"<!DOCTYPE" in text:
+            # A document type could define entities that expand until memory is full. No router needs one.
+            raise ConnectionError("the router's answer has a document type")
+        return answer.status, ElementTree.fromstring(text)
+    except (HTTPException, ElementTree.ParseError, ValueError) as error:
+        raise ConnectionError(f"the router's answer is malformed: {error}") from error
+
+
+def _name(element: ElementTree.Element) -> str:
+    """The name of an element without its namespace."""
+    return element.tag.rpartition("}")[2]

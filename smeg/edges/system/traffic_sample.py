@@ -3,37 +3,34 @@ packets."""
 
 from __future__ import annotations
 
-import ctypes
 import socket
-import struct
 from ipaddress import IPv6Address
 
 from smeg.edges.system.pings import IDENTIFIER
+from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, RETURN, attach_filter
 
 _HEADER = 40
 """bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
 _IPV4_HEADER = 20
 """bytes of an IPv4 header. The source address is at offset 12, the destination address at 16."""
 _MAPPED = IPv6Address("::ffff:0:0").packed[:12]
-_ETH_P_ALL, _SO_ATTACH_FILTER = 0x0003, 26
-_BYTE_AT, _HALF_AT, _IF_EQUAL, _RETURN = 0x30, 0x28, 0x15, 0x06
-"""BPF_LD | BPF_ABS with BPF_B and BPF_H, BPF_JMP | BPF_JEQ, and BPF_RET, of linux/bpf_common.h."""
+_ETH_P_ALL = 0x0003
 _FILTER = (
-    (_BYTE_AT, 0, 0, 6),
-    (_IF_EQUAL, 0, 2, socket.IPPROTO_ICMPV6),
-    (_HALF_AT, 0, 0, _HEADER + 4),
-    (_IF_EQUAL, 1, 0, IDENTIFIER),
-    (_RETURN, 0, 0, _HEADER),
-    (_RETURN, 0, 0, 0),
+    (LOAD_BYTE, 0, 0, 6),
+    (JUMP_IF_EQUAL, 0, 2, socket.IPPROTO_ICMPV6),
+    (LOAD_TWO_BYTES, 0, 0, _HEADER + 4),
+    (JUMP_IF_EQUAL, 1, 0, IDENTIFIER),
+    (RETURN, 0, 0, _HEADER),
+    (RETURN, 0, 0, 0),
 )
 """A BPF program that keeps the header of every packet, except for the echo requests and replies that measure paths."""
 _BUFFER = 32 * 1024
 """bytes of the socket's buffer. Packets that do not fit are ignored."""
-_MOST = 256
+_MAX_PACKETS = 256
 
 
-class Talkers:
-    """Captures headers from the first call of `seen` on. Without CAP_NET_RAW it finds no addresses."""
+class TrafficSample:
+    """Captures headers from the first call of `addresses` on. Without CAP_NET_RAW it finds no addresses."""
 
     def __init__(self, interface: str) -> None:
         self._interface = interface
@@ -44,13 +41,13 @@ class Talkers:
         """The file descriptor that becomes readable when a packet has passed."""
         return self._socket.fileno() if self._socket is not None else None
 
-    def seen(self) -> frozenset[IPv6Address]:
+    def addresses(self) -> frozenset[IPv6Address]:
         """The source and destination addresses of packets that passed since the last call. Those of IPv4 are
         mapped."""
         found: set[IPv6Address] = set()
         try:
             listening = self._socket = self._socket or self._open()
-            for _ in range(_MOST):
+            for _ in range(_MAX_PACKETS):
                 header = listening.recv(_HEADER)
                 if len(header) == _HEADER and header[0] >> 4 == 6:
                     found |= {IPv6Address(header[8:24]), IPv6Address(header[24:40])}
@@ -71,9 +68,7 @@ class Talkers:
     def _open(self) -> socket.socket:
         made = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)
         try:
-            steps = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in _FILTER))
-            program = struct.pack("HL", len(_FILTER), ctypes.addressof(steps))
-            made.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, program)
+            attach_filter(made, _FILTER)
             made.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)
             made.bind((self._interface, _ETH_P_ALL))
         except OSError:

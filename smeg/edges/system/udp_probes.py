@@ -7,14 +7,14 @@ from collections.abc import Iterable
 from contextlib import suppress
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import MARK
+from smeg.edges.system.sockets import family_of, underlay_socket
 
-_LARGEST = 2048
-_MOST = 64
+_MAX_PACKET = 2048
+_MAX_ANSWERS = 64
 """The most answers that are read at a time from each socket."""
 
 
-class Knocks:
+class UdpProbes:
     """Sends from ports that the kernel chooses."""
 
     def __init__(self) -> None:
@@ -23,16 +23,15 @@ class Knocks:
     def send(self, packet: bytes, endpoints: Iterable[Endpoint]) -> None:
         for endpoint in endpoints:
             with suppress(OSError):
-                family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
-                self._open(family).sendto(packet, (endpoint.host, endpoint.port))
+                self._open(family_of(endpoint.host)).sendto(packet, (endpoint.host, endpoint.port))
 
     def answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers that have arrived since the last call, each with its source."""
         found: list[tuple[Endpoint, bytes]] = []
         for each in self._sockets.values():
-            for _ in range(_MOST):
+            for _ in range(_MAX_ANSWERS):
                 try:
-                    packet, address = each.recvfrom(_LARGEST)
+                    packet, address = each.recvfrom(_MAX_PACKET)
                 except OSError:
                     break
                 found.append((Endpoint(address[0].partition("%")[0], address[1]), packet))
@@ -40,11 +39,7 @@ class Knocks:
 
     def _open(self, family: socket.AddressFamily) -> socket.socket:
         if family not in self._sockets:
-            made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-            # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
-            with suppress(PermissionError):
-                made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
-            self._sockets[family] = made
+            self._sockets[family] = underlay_socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         return self._sockets[family]
 
     def close(self) -> None:

@@ -1,0 +1,135 @@
+"""Runs commands one after another in the background, without a shell, and with a time limit.
+
+Each command has its own process group. Background processes that it starts live on when the command has ended, also
+after the end of the daemon. Nothing here blocks: the owner calls `poll` regularly.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import threading
+from collections import deque
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+KEPT = 300
+"""bytes of a command's last output that are kept for the error message."""
+READ, READS = 64 * 1024, 16
+"""bytes per read, and the most reads in a row."""
+
+
+class CommandSequence:
+    """The constructor starts the first command. If a command fails, `error` says why, and the commands after it are not
+    run."""
+
+    def __init__(
+        self, commands: Iterable[Sequence[str]], limit: float, now: float, environment: Mapping[str, str] | None = None
+    ) -> None:
+        """`limit` is in seconds, for all commands together. Without `environment` they get that of this process."""
+        self.error = ""
+        self._commands = deque(commands)
+        self._environment = environment
+        self._limit = limit
+        self._until = now + limit
+        self._program = ""
+        self._running: subprocess.Popen[bytes] | None = None
+        self._output = b""
+        self._begin()
+
+    def poll(self, now: float) -> bool:
+        """Read output, and start the next command if one has ended. Returns whether the whole run is over."""
+        while self._running is not None:
+            self._read(self._running)
+            status = self._running.poll()
+            if status is None and now < self._until:
+                return False
+            self._end(self._running, status)
+            if not self.error:
+                self._begin()
+        return True
+
+    def close(self) -> None:
+        """Kill the command that still runs."""
+        if self._running is not None:
+            _kill(self._running)
+            self._running = None
+
+    def _begin(self) -> None:
+        if not self._commands:
+            return
+        words = self._commands.popleft()
+        self._program, self._output = words[0], b""
+        try:
+            self._running = subprocess.Popen(
+                words,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                env=self._environment,
+                cwd="/",
+                start_new_session=True,
+            )
+        except (OSError, ValueError) as error:
+            self._fail(f"cannot run: {getattr(error, 'strerror', None) or error}")
+            return
+        assert self._running.stdout is not None
+        os.set_blocking(self._running.stdout.fileno(), False)
+
+    def _read(self, running: subprocess.Popen[bytes]) -> bool:
+        """Read the output so far. Returns False at its end, when no process can write any more."""
+        assert running.stdout is not None
+        with suppress(BlockingIOError):
+            for _ in range(READS):
+                output = os.read(running.stdout.fileno(), READ)
+                if not output:
+                    return False
+                self._output = (self._output + output)[-KEPT:]
+        return True
+
+    def _end(self, running: subprocess.Popen[bytes], status: int | None) -> None:
+        if self._read(running) and status is not None:
+            _drain(running)
+        self._running = None
+        _kill(running)
+        if status is None:
+            self._fail(f"did not end within {self._limit:g} s, and was killed")
+        elif status:
+            printable = "".join(c if c.isprintable() else " " for c in self._output.decode(errors="replace"))
+            output = " ".join(printable.split())
+            how = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
+            self._fail(f"{how}: {output}" if output else how)
+
+    def _fail(self, why: str) -> None:
+        self.error = f"{self._program} {why}"
+
+
+def _drain(ended: subprocess.Popen[bytes]) -> None:
+    """Start a process that reads and drops further output of a command that has ended. Otherwise its background
+    processes would be killed by SIGPIPE as soon as they write."""
+    assert ended.stdout is not None
+    os.set_blocking(ended.stdout.fileno(), True)
+    with suppress(OSError):
+        reader = subprocess.Popen(
+            ["cat"],
+            stdin=ended.stdout,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            env={"PATH": PATH},
+            cwd="/",
+            start_new_session=True,
+        )
+        threading.Thread(target=reader.wait, name="hook output", daemon=True).start()
+
+
+def _kill(running: subprocess.Popen[bytes]) -> None:
+    """Kill a command that still runs, and the background processes in its process group. Processes that have started
+    their own session stay."""
+    if running.poll() is None:
+        with suppress(ProcessLookupError):
+            os.killpg(running.pid, signal.SIGKILL)
+        running.wait()
+    if running.stdout is not None:
+        running.stdout.close()

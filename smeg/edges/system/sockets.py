@@ -1,0 +1,70 @@
+"""Socket options and calls that Python's `socket` module lacks."""
+
+from __future__ import annotations
+
+import ctypes
+import socket
+import struct
+from collections.abc import Sequence
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from smeg.model.device import MARK
+
+LOAD_BYTE, LOAD_TWO_BYTES, JUMP_IF_EQUAL, RETURN = 0x30, 0x28, 0x15, 0x06
+"""Operations of classic BPF (linux/bpf_common.h)."""
+Instruction = tuple[int, int, int, int]
+"""The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""
+_SO_ATTACH_FILTER = 26
+_ICMP6_FILTER = 1
+_MAX_DRAINED = 64
+
+
+def family_of(host: str) -> socket.AddressFamily:
+    """The family of a literal address."""
+    return socket.AF_INET6 if ":" in host else socket.AF_INET
+
+
+def parse_address(host: str) -> IPv4Address | IPv6Address | None:
+    """An address as sockets report it, without its zone. An IPv4-mapped address becomes IPv4. None if `host` is not an
+    address."""
+    try:
+        address = ip_address(host.partition("%")[0])
+    except ValueError:
+        return None
+    return (address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address
+
+
+def underlay_socket(family: socket.AddressFamily, kind: int, mark: int = MARK) -> socket.socket:
+    """A socket whose packets bypass all meshes, because they have the same firewall mark as WireGuard's own. Without
+    the privilege to set a mark, it is an ordinary socket."""
+    made = socket.socket(family, kind)
+    with suppress(PermissionError):
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
+    return made
+
+
+def attach_filter(receiver: socket.socket, program: Sequence[Instruction]) -> None:
+    """Have the kernel cut each packet to the length that a BPF program returns. With 0 the packet is dropped."""
+    code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *instruction) for instruction in program))
+    receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", len(program), ctypes.addressof(code)))
+
+
+def accept_only_icmp6_type(receiver: socket.socket, icmp_type: int) -> None:
+    # A set bit blocks a type (linux/icmpv6.h).
+    blocked = [0xFFFFFFFF] * 8
+    blocked[icmp_type // 32] &= ~(1 << icmp_type % 32)
+    receiver.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, struct.pack("@8I", *blocked))
+
+
+def discard_waiting(receiver: socket.socket) -> bool:
+    """Discard the packets that wait at a non-blocking socket. Returns whether there were any."""
+    for count in range(_MAX_DRAINED):
+        try:
+            receiver.recv(1)
+        except BlockingIOError:
+            return count > 0
+        except OSError:
+            # The kernel's queue has overflowed (ENOBUFS), so there were packets.
+            continue
+    return True
