@@ -41,7 +41,7 @@ MODULES = {
     """,
     "smeg.device": """
         plan wanted=desired_state simulated carriers=relays naming=interface_names
-        swallowed=recursive_routes wg_quick
+        swallowed=recursive_routes wg_quick chosen_endpoints=member_endpoints nudges
     """,
     "smeg.paths.older": """
         unfit_relays
@@ -139,7 +139,7 @@ RENAMED_MODULES = {
     "smeg.edges.gossip.judge": "smeg.edges.gossip.message_filter",
     "smeg.edges.gossip.knock": "smeg.device.initiation",
     "smeg.edges.gossip.links": "smeg.edges.gossip.dialler",
-    "smeg.edges.gossip.own_present_names": "smeg.edges.gossip.proven_endpoints",
+    "smeg.edges.gossip.own_places": "smeg.edges.gossip.proven_endpoints",
     "smeg.edges.gossip.waiting": "smeg.edges.gossip.socket_poller",
     "smeg.liveness.accusations": "smeg.liveness.suspicions",
     "smeg.liveness.accusers": "smeg.liveness.false_death_alarm",
@@ -183,7 +183,8 @@ NAMES = {
 
 RENAMED = """
     Site=HostInfo Told=RunData Led=MeshSample Happened=EventSpan place=x_of
-    Accusing=Accusations Act=PlannedAct Asked=DaemonParam Asking=Body Became=TranslatedKey Card=NodeProfile
+    Accusing=Accusations ChosenEndpoints=MemberEndpoints
+    Act=PlannedAct Asked=DaemonParam Asking=Body Became=TranslatedKey Card=NodeProfile
     Cast=ActorEnvironment Choice=RelayChoice Circle=Recipients Company=MemberDirectory Daemon=DaemonFacts
     Deed=PlannedAct Deeds=SimulatedActions Desk=PathContext Dialling=DirectPaths Doubt=Isolation ENOUGH=ENOUGH_CONTACTS
     Edge=WatchedMember Evictions=EvictionChecks FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects Finding=Dialability
@@ -201,10 +202,10 @@ RENAMED = """
     Verdicts=MemberStates WINDOW=BATCH_TIME Watch=FailureDetector Way=MeshPath Way=PacketPath Wish=RoleSetting
     Words=KeyMessage Wrong=ReportMistake answers=other_port_answers beside=open_port beside=second_interface
     best_place=easiest_endpoint cancelled_at=cancellation_key check_offer=check_advertisement fetch=fetch_token
-    find_fate=effects_of_evicting find_present_names=find_memberships following=admitted_below found=create_mesh
+    find_fate=effects_of_evicting find_places=find_memberships following=admitted_below found=create_mesh
     hosted=admitted_by in_order=candidate_endpoints is_paper=is_certificate is_predecessors=is_predecessor_file
     knock=send_from_other_port machine=machine_format may_offer=may_advertise offer=offer_token offered=advertised
-    offered_prefix=advertised_prefix offers=advertisements own_present_names=own_endpoints pack_ways=pack_paths
+    offered_prefix=advertised_prefix offers=advertisements own_places=own_endpoints pack_ways=pack_paths
     papers=certificates place=endpoint place=name_and_protocol places=dial_endpoints places=direct_endpoints
     places=ipv6_numbers places=memberships places=ring_positions proven=verify_admission put_back=restore_archive
     read_offer=read_advertisement said=sorted_annexes said_by=contents_of seal_way=seal_path tell=print_labelled

@@ -189,20 +189,27 @@ def test_the_record_of_a_run_and_the_account_of_a_soak_can_be_read(release: int,
     assert orjson.loads((tmp_path / soaking.ACCOUNT).read_bytes()).keys() >= soak.keys()
 
 
-MEASURED = """
-    bench console_bench crowd daemons figures joined_meshes joiner kept large_pages many_meshes measurement names_bench
-    neighbours outcomes planning plots profiling publishing routing_trials script_schema serf standing_mesh suites
-    tables targets trials
-"""
-"""Modules of release 1 in `scenarios` that only measured smegmesh or made its manual. They are no longer part of the
-packages."""
+REMOVED = frozenset(Path(__file__).with_name("removed_modules.txt").read_text().splitlines()[1:])
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_each_module_of_a_release_can_be_imported_unless_it_is_listed_as_removed(release: int) -> None:
+    modules = RELEASES[release]["modules"].keys()
+    assert {module for module in modules if not can_be_imported(module)} == REMOVED & modules
+
+
+def can_be_imported(module: str) -> bool:
+    try:
+        import_module(module)
+    except ModuleNotFoundError:
+        return False
+    return True
 
 
 def test_names_that_have_moved_since_release_1_can_be_imported_from_their_old_modules() -> None:
     """Old imports keep working. If only one module had a name in release 1, and only one has it today, it is the same
     thing."""
-    measured = {f"scenarios.{name}" for name in MEASURED.split()}
-    modules = {module: names for module, names in RELEASES[1]["modules"].items() if module not in measured}
+    modules = {module: names for module, names in RELEASES[1]["modules"].items() if module not in REMOVED}
     today = Counter(name for names in modules_today().values() for name in names)
     before = Counter(name for names in modules.values() for name in names)
     lost = [
@@ -212,14 +219,3 @@ def test_names_that_have_moved_since_release_1_can_be_imported_from_their_old_mo
         if before[name] == today[name] == 1 and not hasattr(import_module(module), name)
     ]
     assert lost == []
-
-
-def test_a_module_that_has_another_name_since_release_2_is_found_by_the_old_one() -> None:
-    """Old imports keep working. A module is taken for the renamed one if it has all names of a module that is gone."""
-    for module, names in RELEASES[2]["modules"].items():
-        if (
-            names
-            and module not in modules_today()
-            and any(set(names) <= set(found) for found in modules_today().values())
-        ):
-            import_module(module)
