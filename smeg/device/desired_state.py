@@ -57,7 +57,7 @@ class View:
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
     statics: tuple[StaticClient, ...] = ()
-    """Devices without a daemon that have their tunnel with this node."""
+    """Static clients that have their tunnel with this node."""
     behind: tuple[IPv6Network, ...] = ()
     """The networks outside its meshes that this node offers to members. Sorted."""
     ipv4: tuple[Route, ...] = ()
@@ -113,7 +113,7 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
         hop = hops.to[member.key]
         if hop in allowed:
             allowed[hop].append(host_prefix(member.address))
-    tables, behind = _beyond(view, hops, allowed.keys())
+    tables, behind = _routes(view, hops, allowed.keys())
     for key, prefixes in behind.items():
         allowed[key] += prefixes
     # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
@@ -135,7 +135,7 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))
     taken = {own.certified.wireguard, *peers}
-    peers |= _devices(view, taken)
+    peers |= _static_client_peers(view, taken)
     peers |= {key: WgPeer(key) for key in view.dial_back_keys if key not in taken}
     return DeviceState(
         own.certified.wireguard,
@@ -151,8 +151,8 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     )
 
 
-def _devices(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
-    """The tunnels with devices without a daemon. `taken` are the WireGuard keys of members."""
+def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
+    """The tunnels with static clients. `taken` are the WireGuard keys of members."""
     given: set[IPv6Network] = set()
     for key in (client.wireguard for client in view.statics):
         prefix = host_prefix(overlay_address(view.mesh, key))
@@ -169,10 +169,10 @@ def _is_free(prefix: IPv6Network, view: View) -> bool:
     return view.members.at(prefix.network_address) is None
 
 
-def _at_their_addresses(members: list[Member], own: Member, all_of_them: Members) -> Iterable[Member]:
+def _at_their_addresses(members: list[Member], own: Member, all_members: Members) -> Iterable[Member]:
     """The members that get the address that they claim. `members` is in key order: if several claim one address, the
     lowest gets it. Nobody gets this node's own."""
-    if all_of_them.addresses_differ:
+    if all_members.addresses_differ:
         return members
     holders: dict[IPv6Address, Member] = {own.address: own}
     for member in members:
@@ -180,7 +180,7 @@ def _at_their_addresses(members: list[Member], own: Member, all_of_them: Members
     return [member for member in members if holders[member.address] is member]
 
 
-def _beyond(view: View, hops: Hops, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
+def _routes(view: View, hops: Hops, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
     """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members."""
     overlay = overlay_prefix(view.mesh)
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
@@ -202,7 +202,7 @@ def _beyond(view: View, hops: Hops, neighbours: Collection[NodeKey]) -> tuple[Ta
             if hop is None or hop not in neighbours:
                 continue
             if prefix.subnet_of(overlay):
-                # A device behind a peer. The whole overlay is already routed to the interface.
+                # A static client behind a peer. The whole overlay is already routed to the interface.
                 if prefix.prefixlen == HOST and prefix not in given and _is_free(prefix, view):
                     given.add(prefix)
                     behind.setdefault(hop, []).append(prefix)

@@ -47,12 +47,12 @@ def with_former(
         address = overlay_address(mesh, former.wireguard)
         if members.at(address) is not None:
             continue
-        prefix, leads = host_prefix(address), host_prefix(member.address)
+        prefix, present_prefix = host_prefix(address), host_prefix(member.address)
         hop = found.get(member.certified.wireguard)
         # A client sends its relay everything for which it has no better path, so the relay has the whole overlay.
-        if hop is None or not {leads, overlay} & {*hop.allowed_ips}:
+        if hop is None or not {present_prefix, overlay} & {*hop.allowed_ips}:
             owners = owners or {each: peer.public_key for peer in peers.values() for each in peer.allowed_ips}
-            relay = found.get(owners.get(leads, b""))
+            relay = found.get(owners.get(present_prefix, b""))
             if relay is not None:
                 allowed = tuple(sorted((*relay.allowed_ips, prefix)))
                 found[relay.public_key] = replace(relay, allowed_ips=allowed)

@@ -19,8 +19,8 @@ from smeg.model.device import WgPeer
 def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     """Member → the neighbour that gets its packets, where that was agreed on. `left` are the peers of the interface."""
     own, rings = view.members.get(view.own), view.members.rings
-    takers = {prefix: peer.public_key for peer in left for prefix in peer.allowed_ips}
-    if own is None or not takers:
+    prefix_owners = {prefix: peer.public_key for peer in left for prefix in peer.allowed_ips}
+    if own is None or not prefix_owners:
         return {}
     holders = {member.certified.wireguard: key for key, member in view.members.table.items()}
     tunnels = {holders[peer.public_key]: peer for peer in left if peer.public_key in holders}
@@ -33,11 +33,11 @@ def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     # A client's record names peers with which it has agreed on a tunnel. Such tunnels are reported, too, although the
     # record alone would lead to the same path: the next record names them only if the agreement is known.
     named = own.record.via[1:]
-    udp_blocked = replace(own, record=replace(own.record, via=own.record.via[:1]))
-    derived = paths(udp_blocked, view.members, view.pruned, {}, ())
+    with_relay_only = replace(own, record=replace(own.record, via=own.record.via[:1]))
+    derived = paths(with_relay_only, view.members, view.pruned, {}, ())
     found = {}
     for key, member in view.members.table.items():
-        hop = holders.get(takers.get(host_prefix(member.address), b""))
+        hop = holders.get(prefix_owners.get(host_prefix(member.address), b""))
         if hop is None or key in view.pruned or key == view.own:
             continue
         if hop == key and derived.via(key) == key:

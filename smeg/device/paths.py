@@ -59,5 +59,5 @@ def paths(
             elif their_relays is not None and key in to and key not in direct:
                 relayed[key] = relayed.get(their_relays.relay, their_relays.relay)
     found = Hops(frozenset({*to, *extra}), to, None, relayed)
-    read = relays.decrypted_members()
-    return with_older_members(found, read, own, members, dead, agreed, extra) if read else found
+    decrypted = relays.decrypted_members()
+    return with_older_members(found, decrypted, own, members, dead, agreed, extra) if decrypted else found

@@ -55,17 +55,17 @@ def plan(now: Simulated, wanted: DeviceState, learned: Mapping[bytes, Endpoint])
     if _interface_differs(held, wanted):
         operations.append(SetInterface(wanted.listen_port, wanted.mtu, wanted.behind))
     routes = [(table, set(held.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
-    coming = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
-    going = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
+    added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
+    removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
     # Until an old route is gone, packets take it, and not that of another interface. But a route that is replaced here
     # stays until the new one is there.
-    operations += going if not coming else []
+    operations += removed if not added else []
     operations += [RemovePeer(key) for key in sorted(now.peers.keys() - wanted.peers.keys())]
     operations += _set_peers(now, wanted, learned)
     # An address is known to the kernel without its prefix length: the old one must go before the new one can come.
     operations += [RemoveAddress(address) for address in sorted(set(held.addresses) - set(wanted.addresses))]
     operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(held.addresses))]
-    operations += [*coming, *going] if coming else []
+    operations += [*added, *removed] if added else []
     return tuple(operations)
 
 

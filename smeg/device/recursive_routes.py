@@ -25,8 +25,7 @@ REMEMBERED = 1 << 14
 
 
 def table_for(route: Route, endpoints: Sequence[int]) -> Table:
-    """The table for a route. `ipv6_numbers` is what the function `ipv6_numbers` returns for all endpoints to which
-    packets may be sent."""
+    """The table for a route. `endpoints`: the `ipv6_numbers` of all endpoints to which packets may be sent."""
     return Table.MAIN if route.overlay and not _holds(route.prefix, endpoints) else Table.UNMARKED
 
 

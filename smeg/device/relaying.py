@@ -127,26 +127,20 @@ class RelayTable:
         if sender is None:
             return []
         if kind == DATA and len(packet) >= LEAST_DATA_BYTES:
-            session = self._sessions.get((sender, packet[4:8]))
-            return self._at(session.to) if session is not None else []
+            return self._pass_data(packet, sender)
         if kind == INITIATION and len(packet) == INITIATION_BYTES:
             return self._pass_initiation(packet, sender, now)
         if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
             return self._pass_response(packet, sender, now)
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A busy host answers with it to either packet of a handshake.
-            initiation, session = (
-                self._initiations.get((sender, packet[4:8])),
-                self._sessions.get((sender, packet[4:8])),
-            )
-            return (
-                self._at(initiation.neighbour)
-                if initiation is not None
-                else self._at(session.to)
-                if session is not None
-                else []
-            )
+            initiation = self._initiations.get((sender, packet[4:8]))
+            return self._at(initiation.neighbour) if initiation is not None else self._pass_data(packet, sender)
         return []
+
+    def _pass_data(self, packet: bytes, sender: bytes) -> list[Endpoint]:
+        session = self._sessions.get((sender, packet[4:8]))
+        return self._at(session.to) if session is not None else []
 
     def _at(self, neighbour: bytes) -> list[Endpoint]:
         return [self._endpoints[neighbour]] if neighbour in self._endpoints else []
@@ -160,7 +154,7 @@ class RelayTable:
         self._forget_old(now)
         neighbour = self._next_hops[member]
         asked = neighbour, packet[4:8]
-        # A packet that comes again goes in a circle of relays that disagree about the way. A copied number would end
+        # A packet that comes again goes in a circle of relays that disagree about the path. A copied number would end
         # the session or the initiation that has it.
         if (
             neighbour == sender

@@ -65,8 +65,8 @@ def tunnels(
     via = client.record.via
     named = [key for key in via if key not in dead and rings.is_peer(key)]
     relay = named[0] if named and named[0] == via[0] and named[0] not in unable else favourites[0]
-    warm = next((key for key in favourites if key != relay), None)
-    return ClientRelays(relay, warm, frozenset(named) - {relay})
+    spare = next((key for key in favourites if key != relay), None)
+    return ClientRelays(relay, spare, frozenset(named) - {relay})
 
 
 class Relays:

@@ -24,18 +24,19 @@ def route_sizes(view: View, device: DeviceState, sizes: Mapping[NodeKey, int]) -
     found = {
         (Table.MAIN, host_prefix(view.members[key].address)): size for key, size in sizes.items() if key in view.members
     }
-    tables = {Table.MAIN: device.routes, Table.UNMARKED: device.unmarked_routes, Table.OWN: device.own_routes}
-    there = {(table, prefix) for table, prefixes in tables.items() for prefix in prefixes} if found else set()
-    for routes, among in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
-        for route in routes if found else ():
+    if not found:
+        return found
+    in_kernel = {(table, prefix) for table in Table for prefix in device.routes_in(table)}
+    for routes, tables in ((view.routes, (Table.MAIN, Table.UNMARKED)), (view.own_routes, (Table.OWN,))):
+        for route in routes:
             if route.via not in sizes:
                 continue
             if route.prefix.subnet_of(overlay):
                 found[Table.MAIN, route.prefix] = sizes[route.via]
                 continue
-            for endpoint in ((table, prefix) for prefix in _joined(route.prefix) for table in among):
-                if endpoint in there:
-                    found[endpoint] = min(sizes[route.via], found.get(endpoint, sizes[route.via]))
+            for kernel_route in ((table, prefix) for prefix in _joined(route.prefix) for table in tables):
+                if kernel_route in in_kernel:
+                    found[kernel_route] = min(sizes[route.via], found.get(kernel_route, sizes[route.via]))
                     break
     return found
 

@@ -103,7 +103,7 @@ class Paths:
                 self._preshared.applied(message)
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
-                return [path_message for key in sorted(message.members) for path_message in self._used(key, now)]
+                return [out for key in sorted(message.members) for out in self._used(key, now)]
             case m.DeviceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
@@ -127,9 +127,9 @@ class Paths:
         """Go on with what an earlier daemon had agreed on, as soon as the members are known."""
         if self._inherited is None or self._context.own not in self._context.members:
             return
-        left, self._inherited = self._inherited, None
-        self._direct.resume(left.dialled, now)
-        self._detours.resume({key: hop for key, hop in left.hops.items() if key != hop}, now)
+        inherited, self._inherited = self._inherited, None
+        self._direct.resume(inherited.dialled, now)
+        self._detours.resume({key: hop for key, hop in inherited.hops.items() if key != hop}, now)
         self._must_report = True
 
     def _used(self, key: NodeKey, now: float) -> list[Message]:
@@ -228,10 +228,10 @@ class Paths:
             return []
         if between_peers:
             self._relays_until = now + RELAYS_FOR
-        brought = forward(onward, payload)
+        forwarded = forward(onward, payload)
         # The relay between two peers can reach both, whatever path packets take.
         to = [message.to] if between_peers else context.next_hops(message)
-        sent = [m.SendMember(self._mesh, m.Channel.PATHS, by, brought) for by in to]
+        sent = [m.SendMember(self._mesh, m.Channel.PATHS, by, forwarded) for by in to]
         return [*sent, *self._stop_relaying(message)]
 
     def _stop_relaying(self, message: PathMessage) -> list[Message]:

@@ -167,8 +167,8 @@ class Detours:
         passes on the request only then."""
         able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in able if peer not in detour.refused]
-        discreet = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
-        return self._random.choice(discreet or untried) if untried else None
+        cannot_read = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
+        return self._random.choice(cannot_read or untried) if untried else None
 
     def _ask(self, key: NodeKey, detour: Detour, kind: Kind, by: NodeKey, now: float) -> list[Message]:
         message = self._context.new_message(kind, key)
@@ -177,7 +177,7 @@ class Detours:
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
         hops = (by, key) if kind is Kind.DIRECT else (by,)
-        return [self._context.send(way, message) for way in hops]
+        return [self._context.send(hop, message) for hop in hops]
 
     def leave(self, key: NodeKey, now: float) -> None:
         """Look for another relay to this peer."""

@@ -36,7 +36,6 @@ PAUSE, LONGEST_PAUSE = 10.0, 3600.0
 """Seconds before a tunnel that failed is tried again, and the upper limit of this time. It doubles each time. The first
 attempt may fail because the relays do not know yet where packets come from. Some NATs never let packets through."""
 MAX_DIRECT_PATHS = 32
-"""such tunnels of one node."""
 
 
 @dataclass(slots=True)
@@ -121,12 +120,10 @@ class DirectPaths:
     def end(self) -> list[Message]:
         """This node's interface is about to be removed. Ask the others to use the derived path, so that it works as
         soon as the interface is back."""
-        carrying = [key for key, path in self._paths.items() if path.in_use]
-        return [
-            out
-            for key in carrying
-            for out in self._context.send_via_relays(self._context.new_message(Kind.DERIVED, key))
-        ]
+        return [out for key, path in self._paths.items() if path.in_use for out in self._announce_end(key)]
+
+    def _announce_end(self, key: NodeKey) -> list[Message]:
+        return self._context.send_via_relays(self._context.new_message(Kind.DERIVED, key))
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Switch to tunnels that have shaken hands, and give up those that do not or are idle."""
@@ -136,12 +133,12 @@ class DirectPaths:
                 path.dead_since = None
             elif path.dead_since is None:
                 path.dead_since = now
-            doubted, over = path.dead_since is not None, schedule.is_due(path.ends_at())
-            fails = key in context.silent or key in context.small_packets_only if path.in_use else over
-            if key not in context.members or (doubted and (not path.in_use or over)):
+            expired = schedule.is_due(path.ends_at())
+            fails = key in context.silent or key in context.small_packets_only if path.in_use else expired
+            if key not in context.members or (key in context.dead and (not path.in_use or expired)):
                 del self._paths[key]
-            elif fails or over:
-                out += context.send_via_relays(context.new_message(Kind.DERIVED, key)) if path.in_use else []
+            elif fails or expired:
+                out += self._announce_end(key) if path.in_use else []
                 del self._paths[key]
                 if fails:
                     self._pauses.failed(key, now)
@@ -180,7 +177,7 @@ class DirectPaths:
                 # It is enough that one end has seen the handshake. This end may see it a moment later.
                 if path is None:
                     # The other end still counts on a tunnel that has ended here, for example because it was restarted.
-                    return self._context.send_via_relays(self._context.new_message(Kind.DERIVED, key))
+                    return self._announce_end(key)
                 self._use(key, path)
             case _:
                 self._paths.pop(key, None)

@@ -22,7 +22,7 @@ COMMAND = "evicted"
 ANSWERS_SINCE = 4
 """The lowest version of the gossip protocol with which a member answers."""
 ASK_AGAIN = 0.5
-"""Seconds."""
+"""Seconds between two requests to a member that has not answered."""
 MAX_ASKED = 128
 """members that are asked at once."""
 MAX_REMEMBERED = 64

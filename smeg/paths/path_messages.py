@@ -113,11 +113,11 @@ def read(mesh: str, payload: bytes) -> PathMessage:
     if sizes != (KEY_BYTES, KEY_BYTES, _NUMBER.size, 1, SIGNATURE_BYTES):
         raise RemoteError("malformed", "the parts of the message have the wrong sizes")
     try:
-        what = Kind(kind)
+        known_kind = Kind(kind)
     except ValueError:
         raise RemoteError("malformed", f"the message has the unknown kind {kind!r}") from None
     message = PathMessage(
-        what,
+        known_kind,
         NodeKey(author),
         NodeKey(to),
         _NUMBER.unpack(number)[0],
@@ -132,10 +132,10 @@ def read(mesh: str, payload: bytes) -> PathMessage:
 
 
 def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
-    body = text.decode("ascii", "replace").split(" ") if text else []
-    if len(body) > MAX_ENDPOINTS:
+    words = text.decode("ascii", "replace").split(" ") if text else []
+    if len(words) > MAX_ENDPOINTS:
         raise RemoteError("malformed", f"the message names more than {MAX_ENDPOINTS} endpoints")
-    return tuple(parse_endpoint(word) for word in body)
+    return tuple(parse_endpoint(word) for word in words)
 
 
 def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
@@ -154,5 +154,5 @@ def nearby(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpo
 def _network(endpoint: Endpoint) -> str:
     """The first three parts of an address. They distinguish the networks of homes and offices well enough for an
     attempt."""
-    between = ":" if ":" in endpoint.host else "."
-    return between.join(endpoint.host.split(between)[:3])
+    separator = ":" if ":" in endpoint.host else "."
+    return separator.join(endpoint.host.split(separator)[:3])

@@ -191,9 +191,9 @@ class KeyNegotiator:
             pair.unsure, pair.proposed = True, pair.new or pair.key
         used = now < pair.used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
         if not leads:
-            lonely = used and pair.key is None and now >= pair.begun_at + ASK_FOR_OFFER_AFTER
+            awaits_offer = used and pair.key is None and now >= pair.begun_at + ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
-            return self._ask(key, pair, body, now) if pair.unsure or lonely else []
+            return self._ask(key, pair, body, now) if pair.unsure or awaits_offer else []
         if pair.unsure:
             # This end's interface has to have the key before the other end is told to rely on it.
             body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._no_key_reason)
