@@ -18,7 +18,8 @@ from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
-from smeg.answers.metrics import Metrics, Process, Queue
+from smeg.answers.metric_families import metrics_page
+from smeg.answers.metrics import EventCounters, Process, Queue, Readings
 from smeg.answers.notes import MESH_ADDRESSES_OPEN, member_notes, notes
 from smeg.answers.path_reports import PathReport, affects_paths
 from smeg.answers.plan_reports import changes, describe
@@ -60,18 +61,14 @@ class Dashboard:
         self._gossip_port = 0
         self._keys_without_backup = m.KeysOnlyHere(0, frozenset())
         self._journal = Journal(run)
-        self._metrics = Metrics()
-
-    def knows(self, mesh: str) -> bool:
-        """Whether this id is one of this node's meshes."""
-        return mesh in self._meshes
+        self._counters = EventCounters()
 
     def update(self, message: Message, wall: int = 0) -> Sequence[Event]:
         """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
         only displayed."""
         view = self._meshes.get(getattr(message, "mesh", ""))
         events = self._journal.update(message, view, wall)
-        self._metrics.update(message, view)
+        self._counters.count(message, view)
         match message:
             case m.MeshKnown():
                 self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).state = message.state
@@ -252,8 +249,8 @@ class Dashboard:
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""
-        status = self.status(None, now)
-        return self._metrics.page(self._node, status, self._meshes.values(), self._gossip_counters, queues, process)
+        status, views = self.status(None, now), self._meshes.values()
+        return metrics_page(Readings(self._node, status, views, self._counters, self._gossip_counters, queues, process))
 
 
 def _checked_states(states: object) -> Collection[str]:

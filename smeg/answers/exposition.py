@@ -7,9 +7,10 @@ parse the text with that client.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from itertools import accumulate
+from typing import Literal, TypeAlias
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
@@ -44,34 +45,34 @@ class Histogram:
         self.total += value
 
 
-class Page:
-    """A page of samples, grouped by metric. The metrics are in the order of `families`."""
+Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
+"""The values of one metric, with one level of mappings for each of its labels. None is left out."""
 
-    def __init__(self, families: Iterable[Family]) -> None:
-        self._families = {family.name: family for family in families}
-        self._lines: dict[str, list[str]] = {name: [] for name in self._families}
 
-    def add(self, name: str, value: float, *labels: str) -> None:
-        """Add a sample. `labels` has the values of the metric's labels, in their order."""
-        family = self._families[name]
-        self._lines[name].append(f"{name}{_braces(zip(family.labels, labels, strict=True))} {value!r}")
+def exposition(family: Family, samples: Samples) -> str:
+    """The text for one metric. Empty if it has no sample."""
+    lines = list(_lines(family, samples, ()))
+    head = [f"# HELP {family.name} {_help(family.meaning)}", f"# TYPE {family.name} {family.kind}"]
+    return "\n".join([*head, *lines, ""]) if lines else ""
 
-    def add_histogram(self, name: str, histogram: Histogram, *labels: str) -> None:
-        pairs = list(zip(self._families[name].labels, labels, strict=True))
-        lines, below = self._lines[name], 0
-        for bound, count in zip((*map(repr, histogram.bounds), "+Inf"), histogram.counts, strict=True):
-            below += count
-            lines.append(f"{name}_bucket{_braces([*pairs, ('le', bound)])} {below}")
-        lines += [f"{name}_sum{_braces(pairs)} {histogram.total!r}", f"{name}_count{_braces(pairs)} {below}"]
 
-    def text(self) -> str:
-        """The text for all metrics that have at least one sample."""
-        lines: list[str] = []
-        for name, samples in self._lines.items():
-            if samples:
-                family = self._families[name]
-                lines += [f"# HELP {name} {_help(family.meaning)}", f"# TYPE {name} {family.kind}", *samples]
-        return "\n".join([*lines, ""])
+def _lines(family: Family, samples: Samples, label_values: tuple[str, ...]) -> Iterator[str]:
+    if isinstance(samples, Mapping):
+        for value in sorted(samples):
+            yield from _lines(family, samples[value], (*label_values, value))
+    elif samples is not None:
+        name, labels = family.name, list(zip(family.labels, label_values, strict=True))
+        if isinstance(samples, Histogram):
+            yield from _histogram_lines(name, samples, labels)
+        else:
+            yield f"{name}{_braces(labels)} {int(samples) if isinstance(samples, bool) else samples!r}"
+
+
+def _histogram_lines(name: str, histogram: Histogram, labels: list[tuple[str, str]]) -> Iterator[str]:
+    for bound, below in zip((*map(repr, histogram.bounds), "+Inf"), accumulate(histogram.counts), strict=True):
+        yield f"{name}_bucket{_braces([*labels, ('le', bound)])} {below}"
+    yield f"{name}_sum{_braces(labels)} {histogram.total!r}"
+    yield f"{name}_count{_braces(labels)} {sum(histogram.counts)}"
 
 
 def _braces(labels: Iterable[tuple[str, str]]) -> str:

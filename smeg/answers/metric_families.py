@@ -1,90 +1,170 @@
-"""The names of all metrics, by the conventions of Prometheus, with their meanings, units and labels.
+"""Every metric: its name by the conventions of Prometheus, its meaning, and where its values come from.
 
-A new metric needs a row here and a `page.add` in `metrics.py`, where events are also counted. The table in
-`docs/metrics.md` is the output of `table`. A label has few values, such as a mesh, a role or a reason. It is never a
-member or an address.
+A new metric needs one entry in `METRICS`, and its row in `docs/metrics.md`, which `table` prints. If it counts events,
+`metrics.py` also needs a counter. A label has few values, such as a mesh, a role or a reason. It is never a member or
+an address.
+
+Every counter exists from the start, with the value 0. Prometheus takes the first value that it sees as the beginning,
+so a counter that appears later would lose its first events.
 """
 
 from __future__ import annotations
 
-from smeg.answers.exposition import Family
+from collections import Counter
+from collections.abc import Callable, Mapping
+
+from smeg import __version__
+from smeg.answers.exposition import Family, Samples, exposition
+from smeg.answers.mesh_view import MeshView
+from smeg.answers.metrics import MAX_LABEL_VALUES, Readings
+from smeg.answers.path_reports import PathReport
 from smeg.messages import Channel
 
-_MESH = ("mesh",)
+RECENT_HANDSHAKE = 180.0
+"""seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
+of its paper)."""
 DROPPED = (
     "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
     "stranger", "too-large", "tunnel", "wrong-parts",
 )  # fmt: skip
 """The reasons for which messages are dropped."""
-GOSSIP = (
-    *(f"{unit}-{direction}:{channel.name.lower()}" for unit in ("messages", "bytes") for direction in ("in", "out")
-      for channel in Channel),
-    *(f"dropped-{reason}" for reason in DROPPED),
-    *(f"handshakes-{verdict}" for verdict in ("allow", "broken", "deny", "later")),
-    "connections-cut",
-)  # fmt: skip
-"""The names of the transport's counters. All of them start at 0. Prometheus takes the first value that it sees as the
-beginning, so a counter that appears later would lose its first events."""
-ALARMS = (
-    "accept-failed", "advertise-refused", "bridged-around", "clock-differs", "double-counter", "hosts-unwritten",
-    "membership-ending", "membership-expired", "membership-orphaned", "membership-quarantined",
-    "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
-    "token-overdrawn", "too-many-offers",
-)  # fmt: skip
-"""The codes of alarms. Their counters start at 0 for the same reason."""
+_CHANNELS = tuple(channel.name.lower() for channel in Channel)
+_MESH = ("mesh",)
 
-FAMILIES: tuple[Family, ...] = (
-    Family("smegmesh_build_info", "gauge", "The running version, as a label; always 1.", labels=("version",)),
-    Family("smegmesh_uptime_seconds", "gauge", "Time since the daemon started.", "seconds"),
-    Family("smegmesh_resident_memory_bytes", "gauge", "Resident memory of the daemon.", "bytes"),
-    Family("smegmesh_cpu_seconds_total", "counter", "Processor time that the daemon has used.", "seconds"),
-    Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."),
-    Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)),
-    Family("smegmesh_alarms_total", "counter", "Alarms raised, by code.", labels=("code",)),
+
+def _members(view: MeshView) -> Samples:
+    counts: dict[str, Counter[str]] = {}
+    for member, state in view.member_states():
+        counts.setdefault(member.role.value, Counter())[state] += 1
+    return counts
+
+
+def _by_channel(daemon: Readings, unit: str) -> Samples:
+    """`unit` is `messages` or `bytes`."""
+    return {
+        direction: {kind: daemon.gossip.get(f"{unit}-{direction}:{kind}", 0) for kind in _CHANNELS}
+        for direction in ("in", "out")
+    }
+
+
+def _with_prefix(daemon: Readings, prefix: str) -> dict[str, int]:
+    """The counters of the transport whose names have this prefix, by the rest of their names."""
+    return {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
+
+
+def _dropped(daemon: Readings) -> Samples:
+    counts = sorted((dict.fromkeys(DROPPED, 0) | _with_prefix(daemon, "dropped-")).items())
+    other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
+    return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
+
+
+def _sorted_handshake_ages(view: MeshView) -> list[float]:
+    return sorted(peer.age for peer in view.handshakes.values() if peer.age is not None)
+
+
+def _peers_by_handshake(view: MeshView) -> Samples:
+    ages = _sorted_handshake_ages(view)
+    recent = sum(age <= RECENT_HANDSHAKE for age in ages)
+    return {"recent": recent, "old": len(ages) - recent, "never": len(view.handshakes) - len(ages)}
+
+
+def _handshake_ages(view: MeshView) -> Samples:
+    ages = _sorted_handshake_ages(view)
+    return {"median": ages[len(ages) // 2], "oldest": ages[-1]} if ages else None
+
+
+# fmt: off
+METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
+    Family("smegmesh_build_info", "gauge", "The running version, as a label; always 1.", labels=("version",)):
+        lambda daemon: {__version__: 1},
+    Family("smegmesh_uptime_seconds", "gauge", "Time since the daemon started.", "seconds"):
+        lambda daemon: daemon.status["uptime"],
+    Family("smegmesh_resident_memory_bytes", "gauge", "Resident memory of the daemon.", "bytes"):
+        lambda daemon: daemon.process.memory,
+    Family("smegmesh_cpu_seconds_total", "counter", "Processor time that the daemon has used.", "seconds"):
+        lambda daemon: daemon.process.cpu,
+    Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."):
+        lambda daemon: daemon.status["healthy"],
+    Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
+        lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
+    Family("smegmesh_alarms_total", "counter", "Alarms raised, by code.", labels=("code",)):
+        lambda daemon: daemon.counters.alarms,
     Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "
-           "restarting.", labels=("mesh", "state")),
+           "restarting.", labels=("mesh", "state")):
+        lambda daemon: daemon.by_mesh(lambda view: {view.state: 1}),
     Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
-           "(alive, daemon-down, pruned, quarantined).", labels=("mesh", "role", "state")),
+           "(alive, daemon-down, pruned, quarantined).", labels=("mesh", "role", "state")):
+        lambda daemon: daemon.by_mesh(_members),
     Family("smegmesh_member_paths", "gauge", "Living members by the path that packets take to them: direct, relay, "
-           "tcp, none.", labels=("mesh", "path")),
-    Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH),
-    Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH),
-    Family("smegmesh_epoch", "gauge", "The newest refresh epoch that this node has seen.", labels=_MESH),
+           "tcp, none.", labels=("mesh", "path")):
+        lambda daemon: daemon.by_mesh(lambda view: PathReport(view, daemon.node).count_by_kind()),
+    Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.leader == daemon.node),
+    Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.leader_changes),
+    Family("smegmesh_epoch", "gauge", "The newest refresh epoch that this node has seen.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.epoch),
     Family("smegmesh_detection_latency_seconds", "histogram", "From the last sign of life of a watched member until "
-           "this node pruned it.", "seconds", _MESH),
+           "this node pruned it.", "seconds", _MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.latency),
     Family("smegmesh_messages_total", "counter", "Messages between nodes, in and out, by kind: membership, heartbeat, "
-           "join, paths, welcome.", labels=("direction", "kind")),
-    Family("smegmesh_message_bytes_total", "counter", "The payload of these messages.", "bytes", ("direction", "kind")),
+           "join, paths, welcome.", labels=("direction", "kind")):
+        lambda daemon: _by_channel(daemon, "messages"),
+    Family("smegmesh_message_bytes_total", "counter", "The payload of these messages.", "bytes", ("direction", "kind")):
+        lambda daemon: _by_channel(daemon, "bytes"),
     Family("smegmesh_messages_dropped_total", "counter", "Messages from other nodes that this node dropped, by reason.",
-           labels=("reason",)),
+           labels=("reason",)):
+        _dropped,
     Family("smegmesh_connections", "gauge", "Connections between nodes: in, opened by others; out, opened by this "
-           "node.", labels=("direction",)),
-    Family("smegmesh_connections_cut_total", "counter", "Connections that this node closed."),
+           "node.", labels=("direction",)):
+        lambda daemon: {direction: daemon.gossip.get(f"connections-{direction}") for direction in ("in", "out")},
+    Family("smegmesh_connections_cut_total", "counter", "Connections that this node closed."):
+        lambda daemon: daemon.gossip.get("connections-cut", 0),
     Family("smegmesh_connection_handshakes_total", "counter", "Handshakes of gossip connections, by result.",
-           labels=("verdict",)),
-    Family("smegmesh_queue_messages", "gauge", "Messages waiting for an actor.", labels=("actor",)),
+           labels=("verdict",)):
+        lambda daemon: dict.fromkeys(("allow", "broken", "deny", "later"), 0) | _with_prefix(daemon, "handshakes-"),
+    Family("smegmesh_queue_messages", "gauge", "Messages waiting for an actor.", labels=("actor",)):
+        lambda daemon: {actor: queue.waiting for actor, queue in daemon.queues.items()},
     Family("smegmesh_queue_dropped_total", "counter", "Messages that an actor's full queue refused.",
-           labels=("actor",)),
-    Family("smegmesh_actor_up", "gauge", "1 while an actor runs, 0 while it waits for a restart.",
-           labels=("actor",)),
-    Family("smegmesh_actor_restarts_total", "counter", "How often an actor failed.", labels=("actor",)),
+           labels=("actor",)):
+        lambda daemon: {actor: queue.dropped for actor, queue in daemon.queues.items()},
+    Family("smegmesh_actor_up", "gauge", "1 while an actor runs, 0 while it waits for a restart.", labels=("actor",)):
+        lambda daemon: {actor["name"]: actor["state"] == "running" for actor in daemon.status["actors"]},
+    Family("smegmesh_actor_restarts_total", "counter", "How often an actor failed.", labels=("actor",)):
+        lambda daemon: {actor["name"]: actor["restarts"] for actor in daemon.status["actors"]},
     Family("smegmesh_device_operations_total", "counter", "Changes made to the WireGuard interface, by kind.",
-           labels=("mesh", "operation")),
-    Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.",
-           labels=_MESH),
+           labels=("mesh", "operation")):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.operations),
+    Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.device_failures),
     Family("smegmesh_wireguard_peers", "gauge", "Peers on the interface by their last handshake: recent, within three "
-           "minutes; old; never.", labels=("mesh", "handshake")),
+           "minutes; old; never.", labels=("mesh", "handshake")):
+        lambda daemon: daemon.by_mesh(_peers_by_handshake),
     Family("smegmesh_wireguard_handshake_age_seconds", "gauge", "Age of the last handshakes of all peers that had one: "
-           "of the median and of the oldest.", "seconds", ("mesh", "which")),
+           "of the median and of the oldest.", "seconds", ("mesh", "which")):
+        lambda daemon: daemon.by_mesh(_handshake_ages),
     Family("smegmesh_wireguard_bytes_total", "counter", "Traffic through the tunnels, received and sent.", "bytes",
-           ("mesh", "direction")),
-    Family("smegmesh_routes", "gauge", "Routes in use through other members.", labels=_MESH),
-    Family("smegmesh_route_changes_total", "counter", "How often these routes have changed.", labels=_MESH),
-    Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."),
-    Family("smegmesh_dns_queries_total", "counter", "DNS queries received."),
-    Family("smegmesh_dns_queries_dropped_total", "counter", "DNS queries that got no answer."),
-)  # fmt: skip
+           ("mesh", "direction")):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: {"received": counters.received, "sent": counters.sent}),
+    Family("smegmesh_routes", "gauge", "Routes in use through other members.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: len({route.prefix for route in view.chosen_routes})),
+    Family("smegmesh_route_changes_total", "counter", "How often these routes have changed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.route_changes),
+    Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."):
+        lambda daemon: daemon.status.get("uplink", {}).get("reached"),
+    Family("smegmesh_dns_queries_total", "counter", "DNS queries received."):
+        lambda daemon: daemon.status.get("names", {}).get("queries"),
+    Family("smegmesh_dns_queries_dropped_total", "counter", "DNS queries that got no answer."):
+        lambda daemon: daemon.status.get("names", {}).get("dropped"),
+}
+# fmt: on
+FAMILIES = tuple(METRICS)
+
+
+def metrics_page(daemon: Readings) -> str:
+    """All metrics, as text for Prometheus."""
+    return "".join(exposition(family, read(daemon)) for family, read in METRICS.items())
 
 
 def table() -> str:

@@ -21,7 +21,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.exposition import Family, Histogram, Page
+from smeg.answers.exposition import Family, Histogram, exposition
 from smeg.answers.metric_families import DROPPED, FAMILIES, table
 from smeg.answers.metrics import Process, Queue
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
@@ -64,9 +64,8 @@ def page_of(dashboard: Dashboard) -> Samples:
 @QUICK
 @given(st.text(), st.floats(allow_nan=False), st.text())
 def test_the_parser_reads_back_any_label_and_help_text(label: str, value: float, meaning: str) -> None:
-    page = Page([Family("some_thing", "gauge", meaning, labels=("which",))])
-    page.add("some_thing", value, label)
-    ((family,),) = [list(text_string_to_metric_families(page.text()))]
+    text = exposition(Family("some_thing", "gauge", meaning, labels=("which",)), {label: value})
+    (family,) = text_string_to_metric_families(text)
     (sample,) = family.samples
     assert sample.labels == {"which": label}
     assert sample.value == value
@@ -78,9 +77,7 @@ def test_a_histogram_counts_the_values_up_to_each_bound(observed: list[float]) -
     histogram = Histogram((1, 2.5, 50))
     for each in observed:
         histogram.observe(each)
-    page = Page([Family("took_seconds", "histogram", "It.", "seconds", ("mesh",))])
-    page.add_histogram("took_seconds", histogram, "home")
-    samples = read(page.text())
+    samples = read(exposition(Family("took_seconds", "histogram", "It.", "seconds", ("mesh",)), {"home": histogram}))
     for bound, text in ((1.0, "1"), (2.5, "2.5"), (50.0, "50"), (float("inf"), "+Inf")):
         below = sum(1 for each in observed if each <= bound)
         assert values(samples, "took_seconds_bucket", le=text) == [below]
