@@ -86,60 +86,26 @@ END_LIMIT = sum(limit for _, limit in STAGES) + 2.0
 
 def production(config: Config, runtime: ThreadedRuntime) -> ActorEnvironment:
     """The actors of the daemon, which touch the real world."""
-    settings = Settings(
-        config.name,
-        role="metered" if config.metered else config.role,
-        listen=_gossip_endpoint(config),
-        keepalive=config.keep_alive_wg,
-        public_endpoints=config.public_endpoint,
-        ip_discovery=config.ip_discovery,
-        wireguard_port=config.wireguard_port,
-        mtu=config.mtu,
-        forwarding="host" if _forwards(config) and config.forwarding == "mesh" else config.forwarding,
-        packet_filter=config.packet_filter,
-        preshared_keys=config.preshared_keys,
-        heartbeat_interval=config.heart_beat_interval,
-        suspect_after=config.suspect_after,
-        restart_grace=config.restart_grace,
-        repair_interval=config.repair_interval,
-        handshake_interval=0.0 if config.backend == "dry-run" else 5.0,
-        routes=config.routes,
-        hooks=config.hooks,
-    )
+    real = config.has_interfaces
     return ActorEnvironment(
-        settings,
+        Settings.of(config),
         lambda: Store(config.state_dir, runtime.entropy),
         lambda keys: _gossip(config, runtime, keys),
-        lambda keys: ControlActor(
-            runtime,
-            keys,
-            config.control_socket,
-            config.name,
-            config.routes,
-            config.keep_alive_wg,
-            config.control_group,
-        ),
+        lambda keys: ControlActor(runtime, keys, config),
         lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         Underlay,
         prober=(lambda _: _prober(config, runtime)) if config.exit_probe or _networks_behind(config) else None,
         port_mapping=(lambda keys: _port_mapping(runtime, keys)) if config.port_mapping else None,
         metrics=(lambda _: _metrics(config, runtime)) if config.metrics_listen else None,
         ml_kem=MlKemProcess(),
-        notify_ready=notify_ready if config.backend != "dry-run" else lambda _: notify(READY),
-        remove_later=remove_later if config.backend != "dry-run" else lambda: None,
+        notify_ready=notify_ready if real else lambda _: notify(READY),
+        remove_later=remove_later if real else lambda: None,
         hosts=(lambda _: HostsActor(runtime, config.hosts_file, config.dns_zone)) if config.hosts_file else None,
         dns=(lambda _: _dns(config, runtime)) if config.dns_address else None,
-        routed=routed_ipv4 if config.backend != "dry-run" else tuple,
-        exit=(lambda _: _exit(config, runtime)) if config.backend != "dry-run" else None,
-        rules=lambda keys: RulesActor(
-            runtime, node_key(keys.identity), DryRunRulesTable if config.backend == "dry-run" else RulesTable
-        ),
+        routed=routed_ipv4 if real else tuple,
+        exit=(lambda _: _exit(config, runtime)) if real else None,
+        rules=lambda keys: RulesActor(runtime, node_key(keys.identity), RulesTable if real else DryRunRulesTable),
     )
-
-
-def _forwards(config: Config) -> bool:
-    """Whether a command has made this host a router for members."""
-    return bool(config.exit.offer or config.shared.ipv6)
 
 
 def _networks_behind(config: Config) -> frozenset[IPv6Network]:
@@ -149,13 +115,13 @@ def _networks_behind(config: Config) -> frozenset[IPv6Network]:
 
 def _prober(config: Config, runtime: Runtime) -> Actor:
     # Without an interface, no packets come for these networks.
-    networks = _networks_behind(config) if config.backend != "dry-run" else frozenset()
+    networks = _networks_behind(config) if config.has_interfaces else frozenset()
     return ProberActor(runtime, config.exit_probe, networks)
 
 
 def _dns(config: Config, runtime: Runtime) -> Actor:
     # Without an interface, there is nothing to register with systemd-resolved.
-    resolved = config.dns_resolved and config.backend != "dry-run"
+    resolved = config.dns_resolved and config.has_interfaces
     return DnsActor(runtime, config.dns_address, config.dns_port, resolved, config.dns_zone)
 
 
@@ -174,15 +140,9 @@ def _metrics(config: Config, runtime: Runtime) -> Actor:
     return MetricsActor(runtime, ip_address(endpoint.host), endpoint.port or 0)
 
 
-def _gossip_endpoint(config: Config) -> tuple[str, int]:
-    """The address and port at which gossip listens. A client only dials out, so it listens where nobody else can reach
-    it."""
-    return ("127.0.0.1", 0) if config.is_client else (config.gossip_address, config.gossip_port)
-
-
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_files())
-    return GossipActor(runtime, keys, *_gossip_endpoint(config), limits)
+    return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
 
 
 class ConfigUpdater:
@@ -194,11 +154,10 @@ class ConfigUpdater:
         self._running = running
         self._runtime = runtime
 
-    def __call__(self) -> Reloaded:
+    def reload(self) -> Reloaded:
         return self._apply(self._read())
 
     def switch(self, command: str, arguments: Mapping[str, object]) -> Reloaded:
-        """See `ActorEnvironment.switch`."""
         running = self._running
         match command:
             case "exit":
@@ -219,11 +178,11 @@ class ConfigUpdater:
         self._running = change.effective
         configure_logs(self._running.log_level, self._running.log_format)
         replaced = tuple(role for role, keys in KEYS_OF.items() if change.affects(*keys))
-        environment = self.attach_to(production(self._running, self._runtime))
-        return Reloaded(environment, change.at_once, change.restart, replaced)
+        return Reloaded(self.environment(), change.at_once, change.restart, replaced)
 
-    def attach_to(self, environment: ActorEnvironment) -> ActorEnvironment:
-        return replace(environment, reload=self, switch=self.switch)
+    def environment(self) -> ActorEnvironment:
+        """The environment for the configuration that is in effect."""
+        return replace(production(self._running, self._runtime), reload=self.reload, switch=self.switch)
 
 
 def remove_later() -> None:
@@ -261,15 +220,13 @@ class _MainQueue:
         return self._queue.get()
 
 
-def serve(config: Config, read: Callable[[], Config] | None = None, only_removes: bool = False) -> Problem | None:
+def serve(config: Config, read: Callable[[], Config], clean_up_only: bool) -> Problem | None:
     """Run until a signal ends the daemon. Returns the problem if it could not work. `read` reads the configuration
-    again. `only_removes`: see `Node`."""
+    again. `clean_up_only`: see `Node`."""
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    environment = production(config, runtime)
-    environment = ConfigUpdater(read, config, runtime).attach_to(environment) if read is not None else environment
-    node = Node(runtime, environment, events.put, only_removes)
+    node = Node(runtime, ConfigUpdater(read, config, runtime).environment(), events.put, clean_up_only)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:

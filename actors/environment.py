@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields, replace
 from ipaddress import IPv4Network
 from typing import Literal
 
@@ -14,6 +14,7 @@ from actors.device_planner import Underlay
 from actors.interface import OpenBackend
 from actors.routing_table import RoutingTableActor
 from actors.store import Disk
+from smeg.config.configuration import Config
 from smeg.config.values import PublicEndpoint
 from smeg.documents.verifier import Verifier
 from smeg.local.settings import Keys
@@ -28,7 +29,8 @@ MakeEdge = Callable[[Keys], Actor]
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The settings of the actors, from the configuration. Times are in seconds."""
+    """The settings of the actors. Times are in seconds. A field gets the value of the field of `Config` that has the
+    same name, unless `of` says otherwise."""
 
     name: str
     """The name of this node that others see."""
@@ -61,6 +63,22 @@ class Settings:
     handshake_interval: float = 5.0
     routes: RoutePolicy = field(default_factory=RoutePolicy)
     hooks: HookPolicy = field(default_factory=HookPolicy)
+
+    @classmethod
+    def of(cls, config: Config) -> Settings:
+        same = {each.name: getattr(config, each.name) for each in fields(cls) if hasattr(config, each.name)}
+        # `exit offer` and `share` make this host a router for members.
+        is_router = config.exit.offer or config.shared.ipv6
+        return replace(
+            cls(**same),
+            role="metered" if config.metered else config.role,
+            listen=config.gossip_endpoint,
+            keepalive=config.keep_alive_wg,
+            public_endpoints=config.public_endpoint,
+            forwarding="host" if is_router and config.forwarding == "mesh" else config.forwarding,
+            heartbeat_interval=config.heart_beat_interval,
+            handshake_interval=5.0 if config.has_interfaces else 0.0,
+        )
 
 
 def new_ledger(mesh: str) -> Ledger:

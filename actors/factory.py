@@ -15,6 +15,7 @@ from actors.paths import PathsActor
 from actors.runtime import Runtime
 from actors.store import StoreActor
 from smeg import messages as m
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key
@@ -30,8 +31,6 @@ from smeg.paths.core import Paths
 from smeg.routing.core import RoutingTable
 
 PORTS_TRIED = 16
-DEFAULT_GOSSIP_PORT = 51800
-"""The default of the configuration."""
 
 
 class ActorFactory:
@@ -69,9 +68,12 @@ class ActorFactory:
             return environment.routing(
                 runtime, "", RoutingTable(self._own, environment.settings.routes, runtime.wall, environment.verifier())
             )
-        return {ActorKind.GOSSIP: environment.gossip, ActorKind.CONTROL: environment.control, **environment.optional()}[
-            role
-        ](self._keys)
+        makers = {
+            ActorKind.GOSSIP: environment.gossip,
+            ActorKind.CONTROL: environment.control,
+            **environment.optional(),
+        }
+        return makers[role](self._keys)
 
     def make_mesh_actor(self, role: ActorKind, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
         """`others`: the meshes whose ports are taken."""

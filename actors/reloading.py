@@ -78,11 +78,6 @@ class Reloading:
         out = self._restart_actor(role)
         return [*out, *self._confirm(request, now)] if request is not None and role is ActorKind.EXIT else out
 
-    def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
-        changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
-        self._runtime.log("info", "reloaded", changed=changed, restart=restart)
-        return self._reconfigure(reloaded, request, now)
-
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
         the name is misspelt."""
@@ -107,8 +102,10 @@ class Reloading:
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
         self._supervisor.add_problem(Problem("reload-failed", problem.message, hint))
 
-    def _reconfigure(self, reloaded: Reloaded, request: m.Request | None, now: float) -> Iterable[Message]:
+    def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
+        changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
+        self._runtime.log("info", "reloaded", changed=changed, restart=restart)
         self._factory.environment = reloaded.environment
         self.warn_of_unused()
         settings = reloaded.environment.settings

@@ -49,6 +49,16 @@ class Config(FileConfig):
         return self.metered or self.role == "client"
 
     @property
+    def has_interfaces(self) -> bool:
+        """False if the interfaces are only planned. Then nothing on the host is changed, and no packet arrives."""
+        return self.backend != "dry-run"
+
+    @property
+    def gossip_endpoint(self) -> tuple[str, int]:
+        """The address and port at which gossip listens. A client only dials out, so it listens on loopback."""
+        return ("127.0.0.1", 0) if self.is_client else (self.gossip_address, self.gossip_port)
+
+    @property
     def hooks(self) -> HookPolicy:
         """The commands to run when interfaces come and go, in general and for each mesh."""
         return HookPolicy(

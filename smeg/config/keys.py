@@ -1,7 +1,10 @@
 """The keys of the configuration file, with their types, defaults, meanings and checks.
 
 To add a key, add a field to `FileConfig`. The reader, `smeg-cli config init`, `smeg-cli reload` and the table in
-`docs/configuration.md` follow from it. The keys of the predecessor and of other programs are at the end.
+`docs/configuration.md` follow from it. For an actor of a mesh, also add a field of the same name to `Settings` in
+`actors/environment.py`, and pass it to the actor in `actors/factory.py`.
+
+The keys of the predecessor and of other programs are at the end.
 """
 
 from collections.abc import Callable, Mapping
@@ -44,6 +47,8 @@ from smeg.notation import duration_text, size
 
 MAX_TEXT = 64 * 1024
 """characters of a configuration file."""
+DEFAULT_GOSSIP_PORT = 51800
+DEFAULT_WIREGUARD_PORT = 51820
 MAX_PUBLIC_ENDPOINTS = 8
 MAX_ADVERTISED = 64
 MAX_RULES = 256
@@ -149,7 +154,7 @@ class FileConfig:
     gossip_port: Annotated[int, Key(
         _number(0, 65535),
         "The TCP port on which nodes talk to each other, and the UDP port for their heartbeats; 0 takes any free one.",
-        restart=True)] = 51800
+        restart=True)] = DEFAULT_GOSSIP_PORT
     gossip_address: Annotated[str, Key(
         ValueType('an IP address, or "*" (in quotes) for all IPv4 and IPv6 addresses', bind_address),
         "The address to listen on for other nodes. A client listens only on loopback.", restart=True)] = "*"
@@ -167,7 +172,7 @@ class FileConfig:
     wireguard_port: Annotated[int, Key(
         _number(1, 65535),
         "The first UDP port to try. Each mesh takes the next free one, and keeps it. While another program uses that "
-        "port, the mesh uses another, and `status` says which.", restart=True)] = 51820
+        "port, the mesh uses another, and `status` says which.", restart=True)] = DEFAULT_WIREGUARD_PORT
     mtu: Annotated[int, Key(_number(1280, 9000, size, "bytes"), "The MTU of the WireGuard interfaces.")] = 1420
     forwarding: Annotated[Literal["mesh", "host", "none"], Key(
         _choice("mesh", "host", "none"),
