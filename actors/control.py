@@ -7,8 +7,7 @@ stuck.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
-from pathlib import Path
+from dataclasses import dataclass, replace
 
 from actors.address import ActorKind
 from actors.base import Actor
@@ -18,7 +17,8 @@ from smeg.answers.dashboard import Dashboard
 from smeg.answers.journal import Event
 from smeg.answers.mesh_view import SHORT
 from smeg.answers.metrics import Queue
-from smeg.answers.queries import NEED_MEMBERS, QUERIES, Query
+from smeg.answers.queries import QUERIES, Query, is_early, lacks_members
+from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
@@ -26,7 +26,6 @@ from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.model.route_policy import RoutePolicy
 from smeg.requests import Command
 
 REQUEST_TIMEOUT = 60.0
@@ -34,7 +33,7 @@ REQUEST_TIMEOUT = 60.0
 MAX_WAITING = 256
 """requests that may wait for an answer."""
 LOADING_TIMEOUT = 5.0
-"""seconds that a request waits for the members to be loaded after a start."""
+"""seconds that a request waits for the first snapshots of a mesh."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,28 +48,19 @@ class _Pending:
 class ControlActor(Actor):
     role = ActorKind.CONTROL
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        keys: Keys,
-        path: Path,
-        name: str,
-        policy: RoutePolicy,
-        keepalive: int,
-        group: str = "",
-    ) -> None:
+    def __init__(self, runtime: Runtime, keys: Keys, config: Config) -> None:
         super().__init__(runtime)
-        self._path = path
-        self._group = group
-        run = runtime.entropy(8).hex()
-        self._dashboard = Dashboard(node_key(keys.identity), name, runtime.now(), policy, keepalive, run)
+        self._path = config.control_socket
+        self._group = config.control_group
+        node, run = node_key(keys.identity), runtime.entropy(8).hex()
+        self._dashboard = Dashboard(node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run)
         self._server: ControlServer | None = None
         # An answer to a request of an earlier Control actor must not match a ticket of this one.
         self._ticket = int.from_bytes(runtime.entropy(4)) << 32
         self._forwarded: dict[int, _Pending] = {}
         """The requests that other actors have to answer, by ticket."""
         self._deferred: list[_Pending] = []
-        """The requests that wait for the members to be loaded."""
+        """The requests that wait for the first snapshots of a mesh."""
 
     def begin(self, now: float) -> Iterable[Message]:
         self._server = ControlServer(self._path, self._group)
@@ -96,8 +86,7 @@ class ControlActor(Actor):
                 if isinstance(message, m.LivenessChanged):
                     pruned, leader = len(message.pruned), node_id(message.leader)[:SHORT] if message.leader else "none"
                     self.runtime.log("info", "liveness", mesh=message.mesh, pruned=pruned, leader=leader)
-                if self._deferred:
-                    return self._retry_deferred(now)
+                return self._retry_deferred(now)
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
@@ -121,58 +110,43 @@ class ControlActor(Actor):
         assert self._server is not None, "begin opened it"
         out: list[Message] = []
         while (found := self._server.receive()) is not None:
-            client, command = found
-            if self._must_defer(command) and len(self._deferred) < MAX_WAITING:
-                self._deferred.append(_Pending(client, command, now))
-            else:
-                out += self._request(client, command, now)
+            out += self._request(_Pending(*found, now), now)
         return out
-
-    def _request(self, client: bytes, command: Command, now: float) -> Iterable[Message]:
-        """Answer a request, or pass it on."""
-        arguments = command.arguments
-        try:
-            answer = self._local_answer(command, now)
-            if command.name == "rules-apply":
-                # The rules may name other meshes, which the actors of one mesh do not know.
-                arguments = self._dashboard.rules(arguments.get("mesh"), self.runtime.wall()).request(arguments)
-        except LocalError as error:
-            self._reply(client, error.problem)
-            return []
-        if answer is not None:
-            self._reply(client, answer)
-            return []
-        if len(self._forwarded) >= MAX_WAITING:
-            problem = Problem("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
-            self._reply(client, problem)
-            return []
-        self._ticket += 1
-        self._forwarded[self._ticket] = _Pending(client, command, now)
-        return [m.Request(self._ticket, command.name, arguments)]
-
-    def _must_defer(self, command: Command) -> bool:
-        return command.name in NEED_MEMBERS and self._dashboard.is_loading(str(command.arguments.get("mesh") or ""))
 
     def _retry_deferred(self, now: float) -> Iterable[Message]:
         deferred, self._deferred = self._deferred, []
-        out: list[Message] = []
-        for pending in deferred:
-            if not self._must_defer(pending.command):
-                out += self._request(pending.client, pending.command, now)
-            elif now - pending.since < LOADING_TIMEOUT:
-                self._deferred.append(pending)
-            else:
-                problem = Problem("mesh-not-ready", "the members are still being loaded", "try again in a moment")
-                self._reply(pending.client, problem)
-        return out
+        return [message for pending in deferred for message in self._request(pending, now)]
 
-    def _local_answer(self, command: Command, now: float) -> dict[str, object] | None:
-        """None if another actor has to answer. Raises `LocalError`."""
-        if command.name == "metrics":
-            return {"text": self._metrics(now)}
-        if command.name in QUERIES:
-            return QUERIES[command.name](self._dashboard, Query(command.arguments, now, self.runtime.wall()))
-        return None
+    def _request(self, pending: _Pending, now: float) -> Iterable[Message]:
+        """Defer a request, answer it, or pass it on."""
+        name, query = pending.command.name, Query(pending.command.arguments, now, self.runtime.wall())
+        may_wait = now < pending.since + LOADING_TIMEOUT and len(self._deferred) < MAX_WAITING
+        try:
+            if may_wait and is_early(self._dashboard, name, query):
+                self._deferred.append(pending)
+            elif lacks_members(self._dashboard, name, query):
+                raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
+            elif name == "metrics":
+                self._reply(pending.client, {"text": self._metrics(now)})
+            elif name in QUERIES:
+                self._reply(pending.client, QUERIES[name](self._dashboard, query))
+            else:
+                return [self._forward(pending, query)]
+        except LocalError as error:
+            self._reply(pending.client, error.problem)
+        return []
+
+    def _forward(self, pending: _Pending, query: Query) -> m.Request:
+        """The request for the actor that has to answer. Raises `LocalError`."""
+        arguments = query.arguments
+        if pending.command.name == "rules-apply":
+            # The rules may name other meshes, which the actors of one mesh do not know.
+            arguments = self._dashboard.rules(query.mesh, query.wall).request(arguments)
+        if len(self._forwarded) >= MAX_WAITING:
+            raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
+        self._ticket += 1
+        self._forwarded[self._ticket] = replace(pending, since=query.now)
+        return m.Request(self._ticket, pending.command.name, arguments)
 
     def _metrics(self, now: float) -> str:
         addresses = self._directory.slots if self._directory is not None else {}
@@ -189,7 +163,7 @@ class ControlActor(Actor):
     def _expire_forwarded(self, now: float) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
         for ticket, pending in list(self._forwarded.items()):
-            if now - pending.since >= REQUEST_TIMEOUT:
+            if now >= pending.since + REQUEST_TIMEOUT:
                 del self._forwarded[ticket]
                 self._reply(pending.client, problem)
 

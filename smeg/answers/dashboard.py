@@ -71,7 +71,7 @@ class Dashboard:
         self._counters.count(message, view)
         match message:
             case m.MeshKnown():
-                self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).state = message.state
+                self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self._node)
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
             case m.Supervised():
@@ -115,14 +115,9 @@ class Dashboard:
         """The mesh with this name or id, or with a unique beginning of either. Raises `LocalError`."""
         return find_mesh({view.id: view.name for view in self._meshes.values()}, text, self._meshes)
 
-    def is_loading(self, text: str) -> bool:
-        """Whether the members of a mesh are not known yet, because the daemon has just started. Without a name: whether
-        this is true for any mesh."""
-        try:
-            views = [self.find(text)] if text else self._meshes.values()
-        except LocalError:
-            return False
-        return any(view.started is None and not view.table for view in views)
+    def matching(self, text: str) -> Collection[MeshView]:
+        """The mesh of `find`, or all meshes if the text is empty. Raises `LocalError`."""
+        return [self.find(text)] if text else self._meshes.values()
 
     def list_meshes(self) -> dict[str, Any]:
         return {"meshes": [mesh_row(view, self._node) for view in self._meshes.values()]}
@@ -131,8 +126,8 @@ class Dashboard:
         """All members, or those in one of these `STATES`. Raises `LocalError` if `states` is not a list of them."""
         view, wanted = self.find(text), _checked_states(states)
         answer = {"mesh": view.reference, "members": member_rows(view, self._node, wanted, now, wall)}
-        devices = [row for row in static_client_rows(view, self._node, wall) if not states or row["state"] in wanted]
-        return {**answer, "statics": devices} if devices else answer
+        statics = [row for row in static_client_rows(view, self._node, wall) if not states or row["state"] in wanted]
+        return {**answer, "statics": statics} if statics else answer
 
     def converge(self, text: str) -> dict[str, Any]:
         """The members that are known to have everything that this node has. Raises `LocalError`."""
@@ -214,7 +209,7 @@ class Dashboard:
         return frozenset(found)
 
     def status(self, text: str | None, now: float) -> dict[str, Any]:
-        views = [self.find(text)] if text else list(self._meshes.values())
+        views = self.matching(text or "")
         problems, remarks = self._problems_and_notes(views, now)
         return {
             "version": __version__,

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.load_sharing import DEFAULT
@@ -22,19 +21,16 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> dic
         "uses": policy.uses_exit,
         "offers": policy.is_exit,
         "exits": [row for view in views for row in _exits(view, own)],
-        "meshes": [
-            {"name": view.name, "id": view.id, "may_offer": own in view.table and _allowed(view, own)} for view in views
-        ],
+        "meshes": [{**view.reference, "may_offer": own in view.table and _allowed(view, own)} for view in views],
     }
 
 
 def _exits(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
-    used = {route.via for route in view.routes.routes if route.prefix == DEFAULT} if view.routes is not None else set()
-    annexes = view.annexes.annexes if view.annexes is not None else {}
+    used, annexes = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}, view.member_annexes
     for key in sorted(annexes):
         if key != own and key in view.table and _allowed(view, key) and DEFAULT in advertised(annexes[key]):
             state = "pruned" if key in view.pruned else "alive"
-            row = {"name": view.display_name(key), "node": node_id(key), "mesh": view.name, "state": state}
+            row = {**view.node_reference(key), "mesh": view.name, "state": state}
             yield {**row, "used": key in used, "ipv4": ipv4.LABEL in annexes[key]}
 
 

@@ -10,15 +10,16 @@ from typing import Any
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
-from smeg.answers.rules import tags
 from smeg.device.relays import Relays
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
+from smeg.documents.signed_settings import newest
 from smeg.model.device import PeerStats
 from smeg.model.role_reasons import role_reason
 from smeg.model.shares import member_addresses
+from smeg.model.tags import tags_of_members
 
 
 def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
@@ -44,7 +45,8 @@ def mesh_row(view: MeshView, own: NodeKey) -> dict[str, Any]:
 
 def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int) -> list[dict[str, Any]]:
     """The members in one of these states."""
-    paths, member_tags = PathReport(view, own, now, wall), tags(view)
+    paths = PathReport(view, own, now, wall)
+    tags = tags_of_members(view.table, newest(view.admin_documents)) if view.authority is not None else {}
     ipv4 = member_addresses(view.ipv4, view.table, view.member_annexes) if view.annexes is not None else {}
 
     def row(member: Member, state: str) -> dict[str, Any]:
@@ -68,7 +70,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
             "expires": certified.expires,
             **_traffic(view.handshakes.get(certified.wireguard)),
             **paths.fields(key),
-            **({"tags": member_tags[key]} if key in member_tags else {}),
+            **({"tags": sorted(tags[key])} if key in tags else {}),
             **({"ipv4": str(ipv4[key])} if key in ipv4 else {}),
             **_former_address(view, member, wall),
         }
@@ -77,7 +79,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
 
 
 def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[dict[str, Any]]:
-    """The devices without a daemon."""
+    """The static clients, which run no daemon."""
     return [
         {
             "name": client.name,
@@ -93,7 +95,7 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int) -> list[dict[str
 
 
 def _static_client_state(view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes) -> str:
-    """Only the peer that serves a device knows whether the device has ever connected."""
+    """Only the peer that serves a static client knows whether it has ever connected."""
     state, handshake = view.state_of(peer), view.handshakes.get(wireguard)
     if state != "alive" or (handshake is not None and handshake.age is not None):
         return state

@@ -16,6 +16,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
+from smeg.documents.removes import Eviction
 from smeg.errors import LocalError
 from smeg.local.authority import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
@@ -35,7 +36,12 @@ SHORT = 12
 class MeshView:
     id: str
     name: str
-    state: str = "starting"
+    phase: str = "starting"
+    """`joining`, `starting` or `restarting`, and `started` once the Mesh actor has reported its start."""
+    is_member: bool = False
+    """Whether this node is among the members. Otherwise the Device actor has nothing to set up."""
+    device_reported: bool = False
+    """Whether the Device actor has set up the interface since its start, or has failed to."""
     interface: str = ""
     backend: str = ""
     address: str = ""
@@ -62,7 +68,6 @@ class MeshView:
     """The neighbour that gets the packets for a member, where that is not the default path."""
     tcp: m.TcpTunnels = field(default_factory=lambda: m.TcpTunnels("", 0))
     """Members whose packets may take the gossip connection."""
-
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
     direct_tunnels: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
@@ -81,13 +86,16 @@ class MeshView:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
         self.history.update(message, wall)
         match message:
+            case m.MeshKnown():
+                self.phase, self.device_reported = message.state, False
             case m.MeshStarted():
                 self.started = message
-                self.state, self.address, self.interface = "active", message.address, message.interface
+                self.phase, self.address, self.interface = "started", message.address, message.interface
             case m.MembersChanged():
                 self.gone.see(self.table, message.gone)
                 self.members = message
                 own = message.members.get(node)
+                self.is_member = own is not None
                 self.address = str(own.address) if own is not None else self.address
             case m.AuthorityChanged():
                 self.authority, self.admin_count = message, len({admin.key for admin in message.admins})
@@ -113,7 +121,9 @@ class MeshView:
                 self.interface, self.backend = message.interface, message.backend
                 self.busy_port = message.taken
             case m.DeviceApplied():
-                self.plan = message.plan
+                self.plan, self.device_reported = message.plan, True
+            case m.DeviceFailed():
+                self.device_reported = True
             case m.HandshakesSeen():
                 self.handshakes = dict(message.handshakes)
             case m.TunnelsSeen():
@@ -131,6 +141,23 @@ class MeshView:
                 self.path_quality = message.paths
 
     @property
+    def state(self) -> str:
+        """`joining`, `starting`, `restarting` or `active`."""
+        if self.phase != "started":
+            return self.phase
+        return "starting" if self.awaits_snapshots else "active"
+
+    @property
+    def is_loading(self) -> bool:
+        """Whether the members are not known yet, because the daemon has just started."""
+        return self.members is None or (self.started is None and not self.table)
+
+    @property
+    def awaits_snapshots(self) -> bool:
+        """Whether the mesh has started, but its other actors have not reported the members and the interface yet."""
+        return self.phase == "started" and (self.members is None or (self.is_member and not self.device_reported))
+
+    @property
     def table(self) -> Members:
         """The members. Empty while they are not known."""
         return self.members.members if self.members is not None else Members()
@@ -138,7 +165,12 @@ class MeshView:
     @property
     def ipv4(self) -> MeshNetwork:
         """The IPv4 network of the mesh."""
-        return network_of(self.id, self.authority.evicts.values() if self.authority is not None else ())
+        return network_of(self.id, self.admin_documents)
+
+    @property
+    def admin_documents(self) -> Collection[Eviction]:
+        """The evictions and the settings that admins have signed."""
+        return self.authority.evicts.values() if self.authority is not None else ()
 
     def uses_tcp(self, key: NodeKey) -> bool:
         """Whether WireGuard sends packets for a member over the gossip connection."""
@@ -188,7 +220,7 @@ class MeshView:
         return self.annexes.annexes if self.annexes is not None else {}
 
     def static_clients(self, wall: int) -> Mapping[IPv6Address, tuple[NodeKey, StaticClient]]:
-        """The devices without a daemon by address, each with the peer that serves it."""
+        """The static clients by address, each with the peer that serves it."""
         return static_clients(self.id, self.table, self.member_annexes, wall)
 
     @property

@@ -11,7 +11,7 @@ so a counter that appears later would lose its first events.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
 from smeg import __version__
 from smeg.answers.exposition import Family, Samples, exposition
@@ -42,19 +42,18 @@ def _members(view: MeshView) -> Samples:
 
 def _by_channel(daemon: Readings, unit: str) -> Samples:
     """`unit` is `messages` or `bytes`."""
-    return {
-        direction: {kind: daemon.gossip.get(f"{unit}-{direction}:{kind}", 0) for kind in _CHANNELS}
-        for direction in ("in", "out")
-    }
+    return {direction: _with_prefix(daemon, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
 
 
-def _with_prefix(daemon: Readings, prefix: str) -> dict[str, int]:
-    """The counters of the transport whose names have this prefix, by the rest of their names."""
-    return {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
+def _with_prefix(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
+    """The counters of the transport whose names have this prefix, by the rest of their names. The `expected` ones are 0
+    until they count."""
+    found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
+    return dict.fromkeys(expected, 0) | found
 
 
 def _dropped(daemon: Readings) -> Samples:
-    counts = sorted((dict.fromkeys(DROPPED, 0) | _with_prefix(daemon, "dropped-")).items())
+    counts = sorted(_with_prefix(daemon, "dropped-", DROPPED).items())
     other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
     return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
 
@@ -123,7 +122,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
         lambda daemon: daemon.gossip.get("connections-cut", 0),
     Family("smegmesh_connection_handshakes_total", "counter", "Handshakes of gossip connections, by result.",
            labels=("verdict",)):
-        lambda daemon: dict.fromkeys(("allow", "broken", "deny", "later"), 0) | _with_prefix(daemon, "handshakes-"),
+        lambda daemon: _with_prefix(daemon, "handshakes-", ("allow", "broken", "deny", "later")),
     Family("smegmesh_queue_messages", "gauge", "Messages waiting for an actor.", labels=("actor",)):
         lambda daemon: {actor: queue.waiting for actor, queue in daemon.queues.items()},
     Family("smegmesh_queue_dropped_total", "counter", "Messages that an actor's full queue refused.",

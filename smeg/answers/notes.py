@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.path_reports import DEFAULT_PORT, PathReport
+from smeg.answers.path_reports import PathReport
 from smeg.answers.problems import cut_off
 from smeg.answers.wording import first_few, with_and
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -144,7 +145,11 @@ def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:
         message = f"UDP is blocked between this host and {_names(view, blocked)}; TCP is used, which is slower"
         # The side that began to use TCP could not reach the other side's port.
         endpoints = view.table[key].record.wireguard if key in view.tcp.begun else ()
-        port = f"{endpoints[0].port} of {name}" if endpoints else f"{view.listen_port or DEFAULT_PORT} of this host"
+        port = (
+            f"{endpoints[0].port} of {name}"
+            if endpoints
+            else f"{view.listen_port or DEFAULT_WIREGUARD_PORT} of this host"
+        )
         hint = f"open UDP port {port} in the firewalls between them; smeg-node then uses it automatically"
         found.append(Problem("udp-blocked", message, hint))
     return found

@@ -12,6 +12,7 @@ from typing import Any
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
 from smeg.device.hops import Hops
 from smeg.device.paths import paths
@@ -22,7 +23,6 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
 
 KINDS = ("direct", "relay", "tcp", "none")
-DEFAULT_PORT = 51820
 
 
 class PathReport:
@@ -230,4 +230,4 @@ def no_relay_reason(view: MeshView) -> str:
 def wireguard_port(view: MeshView, key: NodeKey) -> int:
     """The UDP port at which WireGuard tries to reach a member."""
     endpoints = view.silent_tunnels[key].tried or view.table[key].record.wireguard
-    return endpoints[0].port if endpoints else DEFAULT_PORT
+    return endpoints[0].port if endpoints else DEFAULT_WIREGUARD_PORT

@@ -55,3 +55,17 @@ QUERIES: Mapping[str, Callable[[Dashboard, Query], dict[str, Any]]] = {
 }
 NEED_MEMBERS = frozenset({*QUERIES, "rules-apply"} - {"events", "list-meshes", "status"})
 """After a start, these commands wait until the members have been loaded."""
+NEED_INTERFACE = frozenset({"list-meshes", "plan"})
+"""When a mesh has just started, these commands wait for the first report of its interface."""
+
+
+def is_early(board: Dashboard, command: str, query: Query) -> bool:
+    """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
+    if command in NEED_INTERFACE and any(view.awaits_snapshots for view in board.matching(query.mesh)):
+        return True
+    return lacks_members(board, command, query)
+
+
+def lacks_members(board: Dashboard, command: str, query: Query) -> bool:
+    """Whether a command needs members that are still being loaded. Raises `LocalError`."""
+    return command in NEED_MEMBERS and any(view.is_loading for view in board.matching(query.mesh))

@@ -200,21 +200,21 @@ class Reports:
         return self.views, text
 
     def _resolve_name(self, text: str) -> tuple[IPv6Address, str]:
-        device = self._resolve_device(text)
-        if device is not None:
-            return device
+        static_client = self._resolve_static_client(text)
+        if static_client is not None:
+            return static_client
         # If the node is in several meshes, the paths are equally short, so take the first mesh by name.
         view, key = min(find_memberships(self.views, text), key=lambda membership: membership[0].name)
         return view.table[key].address, f"{view.display_name(key)} in {view.name}"
 
-    def _resolve_device(self, text: str) -> tuple[IPv6Address, str] | None:
-        """The address of a device without a daemon, in the first mesh that has one of this name. Raises
+    def _resolve_static_client(self, text: str) -> tuple[IPv6Address, str] | None:
+        """The address of a static client, in the first mesh that has one of this name. Raises
         `LocalError`."""
         for view in sorted(self.views.values(), key=lambda view: view.name):
-            devices = view.static_clients(self.wall)
-            address = find_device(devices, view.table, text)
+            clients = view.static_clients(self.wall)
+            address = find_device(clients, view.table, text)
             if address is not None:
-                peer, client = devices[address]
+                peer, client = clients[address]
                 return address, f"{client.name} of {view.display_name(peer)} in {view.name}"
         return None
 
@@ -229,15 +229,15 @@ class Reports:
         """The steps to an address inside one of this node's meshes."""
         key = view.table.once_at(to)
         if key is None:
-            return self._steps_to_device(view, to)
+            return self._steps_to_static_client(view, to)
         if key == self.own:
             return []
         if key in view.pruned:
             raise _Unreached(pruned_reason(view, key))
         return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
-    def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
-        """The steps to a device without a daemon, through the peer that serves it."""
+    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+        """The steps to a static client, through the peer that serves it."""
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
         if any([each for each in peer.allowed_ips if not each.subnet_of(EVERYTHING)] == [prefix] for peer in peers):

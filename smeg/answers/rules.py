@@ -14,7 +14,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.errors import LocalError
 from smeg.model.enforced_rules import SETTING, read_body
-from smeg.model.tags import tags_of_members
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, known_entities, with_named_networks
@@ -40,25 +39,23 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        evicts = view.authority.evicts.values() if view.authority is not None else ()
-        self._settings = newest(evicts)
-        self._annexes = view.annexes.annexes if view.annexes is not None else {}
-        self._evicts = tuple(evicts)
+        self._settings = newest(view.admin_documents)
 
     @property
-    def _present(self) -> Setting | None:
+    def _current(self) -> Setting | None:
         return self._settings.get(SETTING)
 
     def _entities(self) -> tuple[Entity, ...]:
-        return known_entities(self._view.id, self._view.table, self._annexes, self._evicts, self._wall)
+        view = self._view
+        return known_entities(view.id, view.table, view.member_annexes, view.admin_documents, self._wall)
 
     def show(self) -> dict[str, Any]:
         """The rules, and which members enforce them."""
-        signed, present = rules_in(self._settings), self._present
+        signed, present = rules_in(self._settings), self._current
         entities = self._entities()
         rows = [self._enforcing(key) for key in self._view.table]
         return {
-            "mesh": {"name": self._view.name, "id": self._view.id},
+            "mesh": self._view.reference,
             "version": present.version if present is not None else 0,
             "text": signed.numbered(present.version).text if present is not None else None,
             "signed": present.at if present is not None else None,
@@ -68,7 +65,7 @@ class RulesReport:
             "phones": sum(entity.kind is Kind.PHONE for entity in entities),
             "unproven": list(self._unproven(signed.access(entities))) if signed.text is not None else [],
             "gone": _gone(signed, entities),
-            "lost_by": [self._signer(each) for each in self._lost()],
+            "lost_by": [self._signer(each) for each in self._superseded()],
         }
 
     def _unproven(self, access: Access) -> Iterator[str]:
@@ -81,9 +78,9 @@ class RulesReport:
             if found := [each for each in unproven if each.kind is kind]:
                 yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
-    def _lost(self) -> list[Setting]:
+    def _superseded(self) -> list[Setting]:
         """Rules that do not count, because another admin has signed the same version at the same time."""
-        known = versions(self._evicts).get(SETTING, [])
+        known = versions(self._view.admin_documents).get(SETTING, [])
         return [each for each in known[1:] if each.version == known[0].version]
 
     def _signer(self, setting: Setting) -> str:
@@ -99,8 +96,8 @@ class RulesReport:
 
     def _enforcing(self, key: NodeKey) -> dict[str, Any]:
         """Whether a member enforces the newest rules."""
-        member, present = self._view.table[key], self._present
-        version, problem = read_body(self._annexes.get(key, {}))
+        member, present = self._view.table[key], self._current
+        version, problem = read_body(self._view.member_annexes.get(key, {}))
         if member.record.protocol < KNOW_RULES_SINCE:
             problem = "runs an older version of smegmesh"
         wanted = present.version if present is not None and present.value else 0
@@ -164,7 +161,7 @@ class RulesReport:
             "allowed": rule is not None,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
-            "version": self._present.version if self._present is not None and signed.text is not None else 0,
+            "version": self._current.version if self._current is not None and signed.text is not None else 0,
             "services": listed(access.services(one, other)),
         }
 
@@ -208,11 +205,3 @@ def _gone(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
 
 def _remarks(remarks: Remarks) -> list[dict[str, Any]]:
     return [{"line": line, "message": message} for line, message in remarks]
-
-
-def tags(view: MeshView) -> dict[NodeKey, list[str]]:
-    """The tags of the members that have some."""
-    if view.authority is None:
-        return {}
-    found = tags_of_members(view.table, newest(view.authority.evicts.values()))
-    return {key: sorted(each) for key, each in found.items()}

@@ -7,7 +7,6 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.paths import may_advertise
@@ -23,8 +22,7 @@ def shared(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, netwo
     wanted = [read_network(str(each)) for each in networks] if isinstance(networks, list) else []
     meshes = [
         {
-            "name": view.name,
-            "id": view.id,
+            **view.reference,
             "may_share": _allowed(view, own, wanted),
             "ipv4_for_all": view.ipv4.for_all or policy.ipv4_for_all,
             "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
@@ -43,21 +41,20 @@ def _allowed(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IP
 
 
 def _rows(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
-    annexes = view.annexes.annexes if view.annexes is not None else {}
-    routes = view.routes
+    annexes, routes = view.member_annexes, view.routes
     used = {(ipv4.plain(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
-    used |= {(route.prefix, route.via) for route in routes.routes} if routes is not None else set()
+    used |= {(route.prefix, route.via) for route in view.chosen_routes}
     found, mesh = shares(view.table, annexes), view.ipv4.network
     ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
         state = "self" if key == own else "pruned" if key in view.pruned else "alive"
-        whose = {"name": view.display_name(key), "node": node_id(key), "mesh": view.name, "state": state}
+        member = {**view.node_reference(key), "mesh": view.name, "state": state}
         for share in found.get(key, ()):
             part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
             is_used = (share.network, key) in used or (part, key) in used
-            beside = {"range": str(part or ""), "site": share.site, "translated": share.translated, "used": is_used}
-            yield {"network": str(share.network), **whose, **beside}
+            details = {"range": str(part or ""), "site": share.site, "translated": share.translated, "used": is_used}
+            yield {"network": str(share.network), **member, **details}
         for prefix in networks_behind(key, annexes[key]):
             if may_advertise(view.table[key].certified.grant, prefix):
-                beside = {"range": "", "site": "", "translated": False, "used": (prefix, key) in used}
-                yield {"network": str(prefix), **whose, **beside}
+                details = {"range": "", "site": "", "translated": False, "used": (prefix, key) in used}
+                yield {"network": str(prefix), **member, **details}

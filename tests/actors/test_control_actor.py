@@ -1,0 +1,131 @@
+"""A mesh is shown as active only when its actors have reported, and queries wait for these reports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from itertools import permutations
+from pathlib import Path
+from typing import Any
+
+import pytest
+import zmq
+
+from actors.control import LOADING_TIMEOUT, ControlActor
+from actors.virtual import VirtualRuntime
+from smeg import messages as m
+from smeg.config.configuration import defaults
+from smeg.core import Message
+from smeg.device.desired_state import View, wanted
+from smeg.errors import Problem
+from smeg.local.settings import Keys
+from smeg.model.members import Members
+from smeg.requests import Command, decode_reply, encode_request
+from tests.builders import Desk, MadeMesh
+
+HOME = MadeMesh("home")
+OWN = HOME.founder("own")
+DESK = Desk(HOME.id)
+DESK.take(OWN.documents())
+PLAN = wanted(View(HOME.id, OWN.key, DESK.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
+assert PLAN is not None
+KNOWN = m.MeshKnown(HOME.id, "home", "starting")
+STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
+MEMBERS = m.MembersChanged(HOME.id, 1, DESK.members)
+APPLIED = m.DeviceApplied(HOME.id, 1, PLAN)
+TIMEOUT_MS = 60_000
+
+
+class Control:
+    """The Control actor without a thread, and a client of its socket."""
+
+    def __init__(self, actor: ControlActor, client: zmq.Socket[bytes]) -> None:
+        self.actor = actor
+        self._client = client
+
+    def tell(self, *messages: Message, now: float = 0.0) -> None:
+        for message in messages:
+            self.actor.handle(message, now)
+
+    def send(self, command: str) -> None:
+        self._client.send(encode_request(Command(command, {"mesh": "home"})))
+        assert self.actor._server is not None
+        assert self.actor._server.socket.poll(TIMEOUT_MS)
+        self.actor.settle(0.0)
+
+    def answer(self) -> Any:
+        assert self._client.poll(TIMEOUT_MS)
+        return decode_reply(self._client.recv())
+
+    @property
+    def defers(self) -> bool:
+        return self.actor.next_deadline() is not None
+
+    def state(self) -> str:
+        self.send("status")
+        return self.answer()["meshes"][0]["state"]
+
+
+@pytest.fixture
+def control(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Control]:
+    config = replace(defaults("own", True, {}), runtime_dir=tmp_path / "run")
+    actor = ControlActor(VirtualRuntime(1).host("own"), Keys(OWN.identity, OWN.identity), config)
+    # The virtual runtime cannot watch a socket. `Control.send` does it instead.
+    monkeypatch.setattr(type(actor.address), "watch", lambda self, descriptors: None)
+    with closing(actor), zmq.Context() as context, context.socket(zmq.REQ) as client:
+        actor.begin(0.0)
+        actor.handle(KNOWN, 0.0)
+        client.linger = 0
+        client.connect(f"ipc://{config.control_socket}")
+        yield Control(actor, client)
+
+
+@pytest.mark.parametrize("reports", list(permutations((STARTED, MEMBERS, APPLIED))))
+def test_a_mesh_is_active_only_after_all_reports(control: Control, reports: tuple[Message, ...]) -> None:
+    for report in reports:
+        assert control.state() == "starting"
+        control.tell(report)
+    assert control.state() == "active"
+
+
+def test_after_a_restart_the_interface_has_to_be_reported_again(control: Control) -> None:
+    control.tell(MEMBERS, APPLIED, STARTED, replace(KNOWN, state="restarting"))
+    assert control.state() == "restarting"
+    control.tell(KNOWN, MEMBERS, STARTED)
+    assert control.state() == "starting"
+    control.tell(APPLIED)
+    assert control.state() == "active"
+
+
+@pytest.mark.parametrize(("command", "field"), [("plan", "peers"), ("list-meshes", "meshes")])
+def test_a_query_waits_for_the_interface_of_a_mesh_that_has_started(control: Control, command: str, field: str) -> None:
+    control.tell(MEMBERS, STARTED)
+    control.send(command)
+    assert control.defers
+    control.tell(APPLIED)
+    assert field in control.answer()
+
+
+@pytest.mark.parametrize(
+    "report", [m.DeviceFailed(HOME.id, Problem("device-failed", "no")), replace(MEMBERS, members=Members())]
+)
+def test_no_query_waits_for_an_interface_that_cannot_be_set_up(control: Control, report: Message) -> None:
+    control.tell(MEMBERS, STARTED, report)
+    control.send("plan")
+    assert not control.defers
+    assert control.answer().code == "no-plan"
+
+
+def test_meshes_are_listed_even_if_the_device_actor_is_stuck(control: Control) -> None:
+    control.tell(MEMBERS, STARTED)
+    control.send("list-meshes")
+    control.tell(m.Tick(), now=LOADING_TIMEOUT)
+    assert control.answer()["meshes"][0]["state"] == "starting"
+
+
+def test_members_that_do_not_load_in_time_are_an_error(control: Control) -> None:
+    control.send("members")
+    assert control.defers
+    control.tell(m.Tick(), now=LOADING_TIMEOUT)
+    assert control.answer().code == "mesh-not-ready"
