@@ -10,7 +10,6 @@ from typing import Any
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
-from smeg.device.relays import Relays
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -109,7 +108,7 @@ def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:
 def _relays(view: MeshView, member: Member) -> dict[str, Any]:
     """For a client, `via` is its relay followed by the peers with a direct tunnel, and `warm` is its standby relay."""
     is_client = member.key in view.table and member.role is Role.CLIENT
-    relays = Relays(view.table, view.pruned).of(member) if is_client else None
+    relays = view.relays.of(member) if is_client else None
     if relays is None:
         return {"via": [], "warm": None}
     return {

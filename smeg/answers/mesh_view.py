@@ -10,6 +10,7 @@ from typing import TypeVar
 from smeg import messages as m
 from smeg.answers.path_history import PathHistory
 from smeg.core import Message
+from smeg.device.relays import Relays
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
@@ -186,6 +187,11 @@ class MeshView:
     def down(self) -> frozenset[NodeKey]:
         """The members whose hosts answer, but whose daemons do not."""
         return self.liveness.down if self.liveness is not None else frozenset()
+
+    @property
+    def relays(self) -> Relays:
+        """The relays of the clients, as the interface uses them."""
+        return Relays(self.table, self.pruned, self.down)
 
     def state_of(self, key: NodeKey) -> str:
         """The state of a member: `alive`, `daemon-down` or `pruned`."""

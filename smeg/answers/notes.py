@@ -9,7 +9,6 @@ from smeg.answers.path_reports import PathReport
 from smeg.answers.problems import cut_off
 from smeg.answers.wording import first_few, with_and
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
-from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
@@ -105,7 +104,7 @@ def _absent_members(view: MeshView) -> list[Problem]:
 def _relays_can_read(view: MeshView) -> list[Problem]:
     """A note if relays decrypt the packets of some members."""
     table = view.table
-    readable = Relays(table, view.pruned).decrypted_members() if table.rings.clients else frozenset[NodeKey]()
+    readable = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
     if not readable:
         return []
     older = [key for key in readable if key in table.decrypting_relays]

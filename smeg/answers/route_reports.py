@@ -16,7 +16,6 @@ from typing import Any
 from smeg.answers.forecast import Forecast
 from smeg.answers.mesh_view import SHORT, MeshView, find_memberships
 from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
-from smeg.device.relays import Relays
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import host_prefix, node_id, overlay_prefix
 from smeg.documents.certificates import Role
@@ -262,7 +261,7 @@ class Reports:
         reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
         steps, at = [_step(view.name, "here", view.display_name(first), reason)], first
         member = view.table[key]
-        found = Relays(view.table, view.pruned, view.down).of(member) if member.role is Role.CLIENT else None
+        found = view.relays.of(member) if member.role is Role.CLIENT else None
         if found is not None and not found.carries_packets_of(first):
             reason = f"{view.display_name(key)} is a client, and {view.display_name(found.relay)} is its relay"
             steps.append(_step(view.name, view.display_name(at), view.display_name(found.relay), reason))

@@ -8,7 +8,6 @@ from operator import or_
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.device.relays import Relays
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting, newest, versions
@@ -71,7 +70,7 @@ class RulesReport:
     def _unproven(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source whose packets others could forge."""
         allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
-        decrypted = Relays(self._view.table, self._view.pruned).decrypted_members()
+        decrypted = self._view.relays.decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
         unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
         for kind, words in _UNPROVEN.items():

@@ -207,6 +207,19 @@ def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     assert fed.dashboard.status(None, NOW)["problems"] == []
 
 
+def test_a_peer_whose_daemon_is_down_is_not_shown_as_the_relay_of_a_client() -> None:
+    fed = FedDashboard(OWN)
+
+    def relay() -> str:
+        return str(fed.dashboard.list_meshes()["meshes"][0]["via"][0]["name"])
+
+    first = next(node for node in OTHERS if node.label == relay())
+    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), down=frozenset({first.key})))
+    rows = fed.dashboard.members("home", None, WALL, NOW)["members"]
+    assert relay() != first.label
+    assert relay() in {row["name"] for row in rows if row["path"] == "direct"}
+
+
 def test_a_client_without_a_living_peer_is_unhealthy_and_reaches_nobody() -> None:
     (neighbour, *peers) = OTHERS
     fed = FedDashboard(OWN, neighbour)
