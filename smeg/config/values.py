@@ -1,6 +1,6 @@
 """Checks for the values in a configuration file, one for each kind of value.
 
-A check gets the text that the user wrote, or the value that it means. Its error says in words what is wrong. This
+A check gets the text that the user wrote, or None if there is none. Its error says in words what is wrong. This
 module knows nothing of keys and lines.
 """
 
@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from pathlib import Path
+from typing import TypeVar
 from unicodedata import normalize
 
 from smeg import dns_labels, notation
@@ -21,6 +22,7 @@ from smeg.model.hooks import Command, command
 from smeg.model.route_policy import PrefixRule
 from smeg.notation import shown
 
+_Number = TypeVar("_Number", int, float)
 MAX_SOCKET_PATH = 107
 """bytes. This is the length of Linux's `sun_path` without the terminating zero, see unix(7)."""
 _EMPTY = "is empty (leave the line out to keep the default)"
@@ -118,53 +120,39 @@ def _address_suggestion(text: str) -> str:
     return ""
 
 
-# The checks. Each takes a value that the user wrote, and raises `ValueError` that says what is wrong.
+# The checks. Each raises `ValueError` that says what is wrong.
 
-Check = Callable[[object], object]
-
-
-def _describe(value: object) -> str:
-    match value:
-        case None:
-            return _EMPTY
-        case bool():
-            return f"is a truth value, {'true' if value else 'false'}"
-        case int() | float():
-            return f"is a number, {shown(value)}"
-        case _:
-            return f"is {shown(value)}"
+Check = Callable[[str | None], object]
 
 
-def text_line(value: object) -> str:
-    if not isinstance(value, str):
-        raise ValueError(_describe(value))
-    if not value.strip():
+def text_line(value: str | None) -> str:
+    if value is None or not value.strip():
         raise ValueError(_EMPTY)
     if mistake := odd(value):
         raise ValueError(mistake)
     return value
 
 
-def word(value: object) -> str:
+def word(value: str | None) -> str:
     """Text without blanks around it. Unusual forms of letters, such as wide ones, are replaced by the usual ones."""
-    if isinstance(value, str) and not value.isascii():
+    if value and not value.isascii():
         value = normalize("NFKC", value)
-    return text_line(notation.ordinary(value) if isinstance(value, str) else value)
+    return text_line(notation.ordinary(value or ""))
 
 
-def folder(value: object) -> Path:
+def folder(value: str | None) -> Path:
     text = text_line(value)
     if not text.startswith("/"):
         raise ValueError(f"is {shown(text)}")
     return Path(text)
 
 
-def path(value: object) -> str:
+def path(value: str | None) -> str:
     """The absolute path of a file. Empty means none."""
     return "" if value in ("", "none") else str(folder(value))
 
 
-def runtime_folder(value: object) -> Path:
+def runtime_folder(value: str | None) -> Path:
     path = folder(value)
     length = len(str(control_socket(path)).encode())
     if length > MAX_SOCKET_PATH:
@@ -172,12 +160,20 @@ def runtime_folder(value: object) -> Path:
     return path
 
 
-def label(value: object) -> str:
+def label(value: str | None) -> str:
     """A name as a DNS label. It may be in any script."""
-    return dns_labels.label(text_line(notation.ordinary(value) if isinstance(value, str) else value))
+    return dns_labels.label(text_line(notation.ordinary(value or "")))
 
 
-def zone(value: object) -> str:
+def tag(text: str) -> str:
+    """A tag as a DNS label. Only rules write `tag:` before it."""
+    prefix, colon, name = text.strip().partition(":")
+    if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.spelt(name)):
+        raise ValueError(f"is {shown(text)} (did you mean {dns_labels.readable(name)}?)")
+    return label(text)
+
+
+def zone(value: str | None) -> str:
     """A DNS zone that this host may answer for, without dots at its ends."""
     text = text_line(value).strip(".")
     found = ".".join(dns_labels.label(each) for each in text.split("."))
@@ -187,7 +183,7 @@ def zone(value: object) -> str:
     return found
 
 
-def group(value: object) -> str:
+def group(value: str | None) -> str:
     """The name of a group of this host. It is not checked whether the group exists. Empty means none."""
     text = word(value) if value != "" else ""
     if text in ("", "none"):
@@ -197,19 +193,19 @@ def group(value: object) -> str:
     return text
 
 
-def program(value: object) -> str:
+def program(value: str | None) -> str:
     text = text_line(value)
     if "/" in text and not text.startswith("/"):
         raise ValueError(f"is {shown(text)}")
     return text
 
 
-def bind_address(value: object) -> str:
+def bind_address(value: str | None) -> str:
     text = word(value)
     return "*" if text == "*" else str(address(text))
 
 
-def inside(value: object) -> IPv4Address | IPv6Address:
+def inside(value: str | None) -> IPv4Address | IPv6Address:
     """An address that only this host has (loopback, RFC 1122 and 4291), or one of a private network (RFC 4193)."""
     text = word(value)
     found = address(text)
@@ -218,11 +214,11 @@ def inside(value: object) -> IPv4Address | IPv6Address:
     return found
 
 
-def endpoint(value: object) -> PublicEndpoint:
+def endpoint(value: str | None) -> PublicEndpoint:
     return public_endpoint(word(value))
 
 
-def route(value: object) -> IPv6Network:
+def route(value: str | None) -> IPv6Network:
     """An IPv6 prefix, except the default route."""
     found = prefix(word(value))
     if found.prefixlen == 0:
@@ -269,7 +265,7 @@ def _prefix_suggestion(text: str) -> str:
         return ""
 
 
-def rule(value: object) -> PrefixRule:
+def rule(value: str | None) -> PrefixRule:
     """`2001:db8::/32` lets routes to this prefix, or within it, pass. `!2001:db8::/32` stops them."""
     text = word(value)
     if text.lower() == "none":
@@ -277,7 +273,7 @@ def rule(value: object) -> PrefixRule:
     return PrefixRule(prefix(text.removeprefix("!").lstrip()), not text.startswith("!"))
 
 
-def target(value: object) -> PublicEndpoint:
+def target(value: str | None) -> PublicEndpoint:
     """The endpoint that a probe dials: an IPv6 address and a port."""
     found = _with_address_and_port(public_endpoint(word(value)), value)
     if ":" not in found.host:
@@ -285,19 +281,15 @@ def target(value: object) -> PublicEndpoint:
     return found
 
 
-def listen(value: object) -> PublicEndpoint:
+def listen(value: str | None) -> PublicEndpoint:
     """An endpoint to listen on: a port of 127.0.0.1, or a literal address and a port. `*` means every address."""
-    if isinstance(value, str) and value.strip().isdecimal():
-        value = notation.whole(value)
-    if not isinstance(value, bool) and isinstance(value, int):
-        if not 0 <= value <= 65535:
-            raise ValueError(f"is out of range, {shown(value)}")
-        return PublicEndpoint("127.0.0.1", value)
+    if value and value.strip().isdecimal():
+        return PublicEndpoint("127.0.0.1", _within(notation.whole(value), 0, 65535))
     text = word(value)
     return _with_address_and_port(host_and_port(re.sub(r"^\*?:(?=[0-9]+$)", "[::]:", text)), value)
 
 
-def _with_address_and_port(found: PublicEndpoint, value: object) -> PublicEndpoint:
+def _with_address_and_port(found: PublicEndpoint, value: str | None) -> PublicEndpoint:
     """Check that an endpoint has a port, and an address instead of a name."""
     if not _is_address(found.host):
         raise ValueError(f"is {shown(value)}, which is not an IP address")
@@ -306,16 +298,15 @@ def _with_address_and_port(found: PublicEndpoint, value: object) -> PublicEndpoi
     return found
 
 
-def hook(value: object) -> Command:
+def hook(value: str | None) -> Command:
     return command(text_line(value))
 
 
 def power_of_two(high: int) -> Check:
     within = whole(1, high)
 
-    def check(value: object) -> int:
+    def check(value: str | None) -> int:
         number = within(value)
-        assert isinstance(number, int)
         if number & (number - 1):
             raise ValueError(f"is {number}, which is not a power of two")
         return number
@@ -323,50 +314,35 @@ def power_of_two(high: int) -> Check:
     return check
 
 
-def truth(value: object) -> bool:
-    value = _read(value, notation.truth)
-    if not isinstance(value, bool):
-        raise ValueError(_describe(value))
-    return value
+def truth(value: str | None) -> bool:
+    return notation.truth(word(value))
 
 
-def _read(value: object, read: Callable[[str], object]) -> object:
-    """Read a text with `read`. Any other value is returned as it is."""
-    return read(word(value)) if isinstance(value, str) else value
-
-
-def whole(low: int, high: int, read: Callable[[str], float] = notation.whole) -> Check:
+def whole(low: int, high: int, read: Callable[[str], float] = notation.whole) -> Callable[[str | None], int]:
     """A check for a whole number. `read` turns text into a number."""
 
-    def check(value: object) -> int:
-        value = _read(value, read)
-        if isinstance(value, float) and value.is_integer():
-            value = int(value)
-        if isinstance(value, bool) or not isinstance(value, int):
-            raise ValueError(_describe(value))
-        if not low <= value <= high:
-            raise ValueError(f"is out of range, {shown(value)}")
-        return value
+    def check(value: str | None) -> int:
+        number = read(word(value))
+        if number % 1 != 0:
+            raise ValueError(f"is a number, {shown(number)}")
+        return _within(int(number), low, high)
 
     return check
 
 
 def seconds(low: float, high: float) -> Check:
     """A check for a duration. A number alone is in seconds."""
+    return lambda value: float(_within(notation.seconds(word(value)), low, high))
 
-    def check(value: object) -> float:
-        value = _read(value, notation.seconds)
-        if isinstance(value, bool) or not isinstance(value, int | float):
-            raise ValueError(_describe(value))
-        if not low <= value <= high:
-            raise ValueError(f"is out of range, {shown(value)}")
-        return float(value)
 
-    return check
+def _within(number: _Number, low: float, high: float) -> _Number:
+    if not low <= number <= high:
+        raise ValueError(f"is out of range, {shown(number)}")
+    return number
 
 
 def one_of(*choices: str) -> Check:
-    def check(value: object) -> str:
+    def check(value: str | None) -> str:
         text = word(value)
         if text.lower() not in choices:
             near = get_close_matches(text.lower(), choices, 1)

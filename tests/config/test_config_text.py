@@ -84,7 +84,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
     "public_endpoint": st.sampled_from([(), ("[2001:db8::1]:5",), ("a.example", "192.0.2.1:7")]).map(
         lambda them: tuple(map(endpoint, them))
     ),
-    "metrics_listen": st.sampled_from([(), (9478,), ("[::1]:1",)]).map(lambda them: tuple(map(listen, them))),
+    "metrics_listen": st.sampled_from([(), ("9478",), ("[::1]:1",)]).map(lambda them: tuple(map(listen, them))),
     "post_up": st.lists(lines, max_size=3, unique=True).map(lambda said: tuple(map(command, said))),
     "advertise": st.sampled_from([(), ("2001:db8::/32", "fd00::/8")]).map(lambda them: tuple(map(route, them))),
     "import_routes": st.sampled_from([(), ("!2001:db8::/32",), ("fd00::/8", "!::/0")]).map(

@@ -1,0 +1,189 @@
+"""Only permitted users can use the control socket."""
+
+from __future__ import annotations
+
+import grp
+import os
+import shutil
+import stat
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from smeg.edges.serving.control import ControlServer, call
+from smeg.errors import LocalError
+from tests.canned_daemon import canned_daemon
+from tests.edges.control_servers import LONG, ROOT, SERVE, daemon
+
+NOBODY = 65534
+
+as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody else")
+
+ASK = """
+import os, sys
+from pathlib import Path
+import zmq
+from smeg.edges.serving.control import call
+from smeg.errors import LocalError
+os.setuid(int(sys.argv[2]))
+try:
+    print("answered", call(Path(sys.argv[1]), "status", {}, 60))
+except LocalError as error:
+    print(error.problem.code)
+"""
+
+ASK_BY_ZEROMQ = """
+import os, sys
+import zmq
+os.setuid(int(sys.argv[2]))
+asking = zmq.Context().socket(zmq.REQ)
+asking.linger = 0
+watch = asking.get_monitor_socket(zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL)
+asking.connect("ipc://" + sys.argv[1])
+asking.send(b'{"version": 1, "command": "status", "arguments": {}}')
+poller = zmq.Poller()
+poller.register(asking, zmq.POLLIN)
+poller.register(watch, zmq.POLLIN)
+seen = 0
+while seen < 6:
+    ready = dict(poller.poll(60000))
+    if asking in ready:
+        print("answered")
+        sys.exit()
+    assert ready
+    watch.recv_multipart()
+    seen += 1
+print("shut out")
+"""
+
+
+@pytest.fixture
+def open_path() -> Iterator[Path]:
+    """A path in a folder that everybody can enter."""
+    folder = Path(tempfile.mkdtemp(prefix="smeg-control-"))
+    folder.chmod(0o755)
+    yield folder / "run" / "control.sock"
+    shutil.rmtree(folder)
+
+
+def run_as(user: int, script: str, path: Path) -> str:
+    command = [sys.executable, "-c", script, str(path), str(user)]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LONG, check=True).stdout.strip()
+
+
+@as_root
+def test_another_user_cannot_enter_the_folder_and_is_told_so_at_once(open_path: Path) -> None:
+    with daemon(open_path):
+        assert run_as(NOBODY, ASK, open_path) == "no-permission"
+
+
+@as_root
+def test_another_user_is_shut_out_even_where_the_files_let_everybody_in(open_path: Path) -> None:
+    server = ControlServer(open_path)
+    try:
+        open_path.parent.chmod(0o755)
+        open_path.chmod(0o777)
+        assert run_as(NOBODY, ASK_BY_ZEROMQ, open_path) == "shut out"
+        assert server.receive() is None
+    finally:
+        server.close()
+
+
+@as_root
+def test_root_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
+    os.chown(open_path.parent.parent, NOBODY, -1)
+    with daemon(open_path, NOBODY) as process:
+        assert call(open_path, "status", {}, LONG) == {"pid": process.pid}
+        assert run_as(NOBODY, ASK, open_path) == f"answered {{'pid': {process.pid}}}"
+
+
+@as_root
+def test_a_socket_that_somebody_else_made_gets_no_token(open_path: Path) -> None:
+    os.chown(open_path.parent.parent, NOBODY, -1)
+    with daemon(open_path, NOBODY):
+        open_path.parent.chmod(0o755)
+        open_path.chmod(0o777)
+        assert run_as(NOBODY - 1, ASK, open_path) == "no-permission"
+
+
+@as_root
+def test_members_of_the_control_group_may_ask_and_others_still_not(open_path: Path) -> None:
+    group = grp.getgrnam("games")
+    with canned_daemon(open_path, group.gr_name) as canned:
+        canned.answers["status"] = {"healthy": True}
+        assert stat.S_IMODE(open_path.parent.stat().st_mode) == 0o710
+        assert stat.S_IMODE(open_path.stat().st_mode) == 0o660
+        member = ASK.replace("os.setuid", f"os.setgroups([]); os.setgid({group.gr_gid}); os.setuid")
+        assert run_as(NOBODY, member, open_path) == "answered {'healthy': True}"
+        # A service manager can put a process into a group although /etc/group does not list its user there.
+        member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
+        assert run_as(NOBODY, member, open_path) == "answered {'healthy': True}"
+        stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
+        assert run_as(NOBODY, stranger, open_path) == "no-permission"
+        open_path.parent.chmod(0o711)
+        open_path.chmod(0o666)
+        assert run_as(NOBODY, stranger, open_path) == "no-permission", "even where the files let everybody in"
+
+
+@as_root
+@pytest.mark.parametrize("control_group", ["", "games"])
+def test_members_of_another_group_may_only_look(open_path: Path, control_group: str) -> None:
+    viewers = grp.getgrnam("users")
+    viewer = ASK.replace("os.setuid", f"os.setgroups([{viewers.gr_gid}]); os.setgid(65534); os.setuid")
+    for _ in ("a new folder", "one that was left behind"):
+        with canned_daemon(open_path, control_group, viewers.gr_name) as canned:
+            canned.answers |= {"status": {"healthy": True}, "invite": {"token": "secret"}}
+            assert run_as(NOBODY, viewer, open_path) == "answered {'healthy': True}"
+            assert run_as(NOBODY, viewer.replace('"status"', '"invite"'), open_path) == "no-permission"
+            assert call(open_path, "invite", {}, LONG) == {"token": "secret"}
+            stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
+            assert run_as(NOBODY, stranger, open_path) == "no-permission"
+            if control_group:
+                member = ASK.replace("os.setuid", f"os.setgroups([{grp.getgrnam('games').gr_gid}]); os.setuid")
+                member = member.replace('"status"', '"invite"')
+                assert run_as(NOBODY, member, open_path) == "answered {'token': 'secret'}"
+    with canned_daemon(open_path) as canned:
+        canned.answers["status"] = {"healthy": True}
+        assert run_as(NOBODY, viewer, open_path) == "no-permission", "the group was removed since"
+
+
+@as_root
+def test_members_of_the_control_group_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
+    os.chown(open_path.parent.parent, NOBODY, -1)
+    group = grp.getgrnam("games")
+    with daemon(open_path, NOBODY, group.gr_name) as process:
+        member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
+        assert run_as(NOBODY - 1, member, open_path) == f"answered {{'pid': {process.pid}}}"
+
+
+@as_root
+@pytest.mark.skipif(shutil.which("setpriv") is None, reason="needs setpriv")
+def test_a_daemon_without_capabilities_lets_in_a_group_that_it_is_not_in(open_path: Path) -> None:
+    group = grp.getgrnam("games")
+    unprivileged = ["setpriv", "--bounding-set=-all", "--inh-caps=-all", "--clear-groups"]
+    outside = SERVE.replace("if group:", "if False:")
+    for _ in ("a new folder", "one that was left behind"):
+        command = [*unprivileged, sys.executable, "-c", outside, str(open_path), "0", group.gr_name]
+        with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
+            assert process.stdout is not None
+            assert process.stdout.readline() == "ready\n"
+            member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
+            assert run_as(NOBODY, member, open_path) == f"answered {{'pid': {process.pid}}}"
+            stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
+            assert run_as(NOBODY, stranger, open_path) == "no-permission"
+            process.kill()
+
+
+def test_a_control_group_that_is_not_there_or_a_folder_that_is_more_open_is_refused(tmp_path: Path) -> None:
+    path = tmp_path / "run" / "control.sock"
+    with pytest.raises(LocalError) as caught:
+        ControlServer(path, "no-such-group")
+    assert caught.value.problem.code == "no-such-group"
+    path.parent.mkdir(mode=0o711)
+    with pytest.raises(LocalError) as caught:
+        ControlServer(path, grp.getgrgid(os.getegid()).gr_name)
+    assert caught.value.problem.code == "folder-exposed"
