@@ -14,8 +14,7 @@ from smeg.api.daemon import DaemonParam
 from smeg.api.notations import DURATION, Name, Truth
 from smeg.api.read_operations import Mesh
 from smeg.api.responses import json
-from smeg.cli.inviting import CODE_SECONDS, new_code, private_address_note
-from smeg.cli.tokens_of_mesh import tokens_of
+from smeg.cli.inviting import CODE_SECONDS, new_code, private_address_note, tokens_of
 from smeg.local.authority import LIFETIME
 
 router = APIRouter()

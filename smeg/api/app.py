@@ -11,18 +11,7 @@ from fastapi.security import HTTPBearer
 from fastapi.staticfiles import StaticFiles
 
 from smeg import __version__
-from smeg.api import (
-    admins,
-    configuration,
-    events,
-    exits,
-    pictures,
-    predecessor_paths,
-    read_operations,
-    rules,
-    shares,
-    write_operations,
-)
+from smeg.api import admins, events, exits, predecessor_paths, read_operations, rules, shares, write_operations
 from smeg.api.daemon import Daemon
 from smeg.api.models import Failure
 from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
@@ -65,7 +54,7 @@ def make_app(daemon: Daemon) -> FastAPI:
     # `Guard` checks the token. This only adds it to the description of the API.
     token = Security(HTTPBearer(auto_error=False, description="The line in smeg-api's token file."))
     dependencies = [token, Depends(known_parameters)]
-    for module in (read_operations, write_operations, admins, exits, configuration, events, pictures, rules, shares):
+    for module in (read_operations, write_operations, admins, exits, events, rules, shares):
         app.include_router(module.router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         predecessor_paths.router,

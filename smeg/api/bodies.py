@@ -19,6 +19,7 @@ from smeg.api.notations import (
     Name,
     Network,
     Prefix,
+    Tag,
     Truth,
     choice,
 )
@@ -57,7 +58,7 @@ class Joining(Body):
 Prefixes = Annotated[list[Prefix], Field(max_length=MAX_PREFIXES, examples=[["2001:db8:1::/48"]])]
 
 
-Tags = Annotated[list[Label], Field(max_length=MOST_TAGS, examples=[["server"]])]
+Tags = Annotated[list[Tag], Field(max_length=MOST_TAGS, examples=[["server"]])]
 
 
 class Rights(Body):

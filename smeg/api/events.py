@@ -59,7 +59,7 @@ async def stream(
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
 ) -> Response:
-    """Events as they happen. `daemon_gone` and `there` say that the daemon does not run, and runs again."""
+    """Events as they happen. `away` and `there` say that the daemon does not run, and runs again."""
     try:
         _PERMITS.acquire_on_behalf_of_nowait(permit := object())
     except anyio.WouldBlock:

@@ -17,7 +17,6 @@ from dataclasses import dataclass
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.api.rates import Bucket
 from smeg.api.responses import error_response
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
@@ -67,7 +66,7 @@ class Refused:
     headers: Mapping[str, str]
 
 
-def check_request(policy: AccessPolicy, method: str, path: str, headers: Headers) -> Refused | None:
+def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Refused | None:
     """The reason to reject a request, whatever its operation. None if it is allowed."""
     hosts = [host.lower() for host in headers.getlist("host")]
     if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
@@ -106,6 +105,26 @@ def _refused(status: int, code: str, message: str, hint: str = "", headers: Mapp
     return Refused(status, Problem(code, message, hint), headers or {})
 
 
+class Bucket:
+    """A token bucket. It allows `burst` events at once, and then `rate` per second. It is full at first."""
+
+    def __init__(self, rate: float, burst: int) -> None:
+        self._rate = rate
+        self._burst = burst
+        self._left = float(burst)
+        self._at: float | None = None
+
+    def take(self, now: float) -> float:
+        """Take one token. Returns 0 if there was one, and otherwise the seconds until there will be one."""
+        passed = now - self._at if self._at is not None else 0.0
+        self._left = min(float(self._burst), self._left + max(0.0, passed) * self._rate)
+        self._at = now
+        if self._left >= 1:
+            self._left -= 1
+            return 0.0
+        return (1 - self._left) / self._rate
+
+
 class Guard:
     """Wraps an application. `now` returns monotonic seconds."""
 
@@ -126,7 +145,7 @@ class Guard:
         method, path, headers = str(scope["method"]), str(scope["path"]), Headers(scope=scope)
         send = _hardened(send, path)
         declared = _content_length(headers)
-        refused = check_request(self._policy, method, path, headers) or check_body(method, headers, declared)
+        refused = check_request(self._policy, path, headers) or check_body(method, headers, declared)
         bucket = self._accepted if refused is None else self._rejected
         wait = bucket.take(self._now())
         if wait > 0:

@@ -7,7 +7,6 @@ import sys
 import time
 from ipaddress import ip_address
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
@@ -19,11 +18,6 @@ from smeg.config.values import inside
 from smeg.edges.system.program import Program
 from smeg.errors import LocalError, SmegError
 from smeg.folders import usual_folders
-
-if TYPE_CHECKING:
-    from starlette.types import ASGIApp
-
-    from smeg.api.guard import AccessPolicy
 
 PORT = 51880
 
@@ -50,21 +44,23 @@ def main(
     """
     try:
         # Slow to import, and only installed with the optional dependencies for the API.
-        from smeg.api.guard import AccessPolicy
+        from smeg.api.app import make_app
+        from smeg.api.daemon import Daemon
+        from smeg.api.guard import AccessPolicy, Guard
         from smeg.api.serving import listen, serve
-        from smeg.api.token_file import read_or_make_token, usual_token_file
+        from smeg.api.token_file import read_or_make_token
     except ModuleNotFoundError as error:
         report("error", f"the package {error.name} is not installed")
         report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
         sys.exit(1)
     try:
         host = _address(address)
-        file = token_file or usual_token_file(usual_folders(os.geteuid() == 0, os.environ)[0])
+        file = token_file or usual_folders(os.geteuid() == 0, os.environ)[0] / "api.token"
         token = read_or_make_token(file)
         with listen(host, port) as listening:
             bound = int(listening.getsockname()[1])
             policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
-            app = _app(socket or default_socket(), timeout, policy)
+            app = Guard(make_app(Daemon(socket or default_socket(), timeout)), policy, time.monotonic)
             shown = f"[{host}]" if ":" in host else host
             report("serving", f"http://{shown}:{bound}/ with the token in {file}")
             serve(app, listening)
@@ -94,14 +90,6 @@ def _address(text: str) -> str:
         message = f"will not listen on {text[:60]!r}: the token would be sent unencrypted"
         hint = "use a loopback address, an address of this node in a mesh, or a TLS proxy and --host-name"
         raise LocalError("bad-address", message, hint) from None
-
-
-def _app(socket: Path, timeout: float, policy: AccessPolicy) -> ASGIApp:
-    from smeg.api.app import make_app
-    from smeg.api.daemon import Daemon
-    from smeg.api.guard import Guard
-
-    return Guard(make_app(Daemon(socket, timeout)), policy, time.monotonic)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaH
 from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
-from smeg.config.values import granted_prefix, label, word
+from smeg.config.values import granted_prefix, label, tag, word
 from smeg.documents.pasted_tokens import bare_token
 from smeg.errors import LocalError
 from smeg.local.codes import is_code
@@ -75,8 +75,9 @@ DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 Truth = Annotated[bool, FromText(notation.truth, notation.TRUTH_PATTERN)]
 Label = Annotated[str, FromText(label)]
 """A name in any script, as a DNS label."""
+Tag = Annotated[str, FromText(tag)]
 Alias = Annotated[str, FromText(_alias)]
-"""The same, or an empty string."""
+"""A label, or an empty string."""
 Prefix = Annotated[str, AfterValidator(lambda text: str(granted_prefix(notation.ordinary(text))))]
 Network = Annotated[str, AfterValidator(_network)]
 """An IPv4 or IPv6 network, or an address in it with the length of the network."""

@@ -19,7 +19,7 @@ from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import WHOLE, Alias, Label, Token
 from smeg.api.read_operations import Mesh
 from smeg.api.responses import json
-from smeg.cli.inviting import JOIN_TIMEOUT
+from smeg.cli.joining import JOIN_TIMEOUT
 from smeg.errors import LocalError, SmegError
 
 Row = Mapping[str, Any]

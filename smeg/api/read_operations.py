@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import anyio
 from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
+from smeg.api import bodies
 from smeg.api import models as m
 from smeg.api.daemon import DaemonParam
 from smeg.api.notations import SECONDS, Name
 from smeg.api.query import evaluate
 from smeg.api.responses import json
+from smeg.cli.configuring import checked, default_config
 from smeg.cli.connectivity import CONVERGE_INTERVAL, ConvergenceCheck
 from smeg.cli.doctor import checkup
+from smeg.cli.graphs import fetch_graph, graph_fields, render
 from smeg.cli.losses import losses_of
 from smeg.cli.queries import MAX_EXPRESSION
+from smeg.config.writing import commented
 from smeg.device.wg_quick import wg_quick
+from smeg.edges.serving.known_meshes import known_meshes
 
 router = APIRouter()
 
@@ -27,6 +32,8 @@ Mesh = Annotated[
 OneMesh = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]
 MAX_WAIT = 60.0
 """seconds."""
+Format = Literal["json", "dot", "mermaid", "svg", "png"]
+_GRAPH_TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg": "image/svg+xml", "png": "image/png"}
 
 
 class Applied(BaseModel):
@@ -152,3 +159,30 @@ def why(
 def doctor(daemon: DaemonParam) -> Response:
     """Check this host for problems that affect meshes, as far as the user of this service can."""
     return json(checkup(daemon.ask, None))
+
+
+@router.get(
+    "/graph", response_model=m.Graph, responses={200: {"content": {kind: {} for kind in _GRAPH_TYPES.values()}}}
+)
+def graph(
+    daemon: DaemonParam,
+    mesh: Annotated[list[Name], Query(default_factory=list, max_length=64, description="Only these meshes.")],
+    format: Annotated[Format, Query(description="SVG and PNG are drawn by Graphviz.")] = "json",
+) -> Response:
+    """Meshes, members by role and liveness, bridges, routes, exits and services, as nodes and edges."""
+    found = fetch_graph(daemon.ask, tuple(mesh))
+    if format == "json":
+        return json(graph_fields(found))
+    return Response(render(found, format), media_type=_GRAPH_TYPES[format])
+
+
+@router.get("/configuration", response_model=m.Configuration)
+def configuration() -> Response:
+    """A configuration file of smeg-node with every key explained, all of it commented out."""
+    return json({"configuration": commented(default_config())})
+
+
+@router.post("/configuration/check", response_model=m.Checked)
+def check_configuration(daemon: DaemonParam, body: bodies.ConfigurationText) -> Response:
+    """The settings in a configuration file, or all its mistakes. A file of the predecessor is translated."""
+    return json(checked(body.text, "text", known_meshes(daemon.socket)))

@@ -17,10 +17,6 @@ _FORM = re.compile(r"[\x21-\x7e]{32,512}")
 _READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 
 
-def usual_token_file(state_dir: Path) -> Path:
-    return state_dir / "api.token"
-
-
 def read_or_make_token(path: Path) -> Secret:
     """The token in the file. If the file does not exist, it is created with 256 random bits.
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import io
 from typing import Annotated, Literal
 
+import segno
 from fastapi import APIRouter, Path, Query, Response
 from pydantic import BaseModel, Field
 
@@ -11,12 +13,11 @@ from smeg.api import bodies
 from smeg.api import models as m
 from smeg.api.daemon import DaemonParam
 from smeg.api.notations import Label
-from smeg.api.qr import svg
 from smeg.api.read_operations import Mesh
 from smeg.api.responses import json
 from smeg.cli.connectivity import ping_along
-from smeg.cli.exporting import made_static
-from smeg.cli.inviting import JOIN_TIMEOUT, join_arguments
+from smeg.cli.exporting import add_static_client
+from smeg.cli.joining import JOIN_TIMEOUT, join_arguments
 from smeg.cli.sharing import start_ipv4
 from smeg.local.codes import is_code, parse_code
 
@@ -121,9 +122,8 @@ def add_device(
     qr: Annotated[bool, Query(description="Include the file as a QR code, for a phone.")] = False,
 ) -> Response:
     """Add a device that cannot run smeg-node, behind this node. The answer has the only copy of its private key."""
-    added, text = made_static(daemon.ask, mesh, body.name, body.expires, body.dns)
-    device = {"name": added.get("name"), "address": added.get("address"), "expires": added.get("expires")}
-    return json({**device, "configuration": text, **({"qr": svg(text)} if qr else {})}, 201)
+    client, text = add_static_client(daemon.ask, mesh, body.name, body.expires, body.dns)
+    return json({**client, "configuration": text, **({"qr": svg(text)} if qr else {})}, 201)
 
 
 @router.delete("/meshes/{mesh}/devices/{name}", response_model=m.DeletedDevice)
@@ -142,3 +142,14 @@ def reload(daemon: DaemonParam) -> Response:
 def ping(daemon: DaemonParam, body: bodies.Pinging) -> Response:
     """Ping a member or an address through the mesh, and show the path to it."""
     return json(ping_along(daemon.ask("why", {"destination": body.node}), body.count))
+
+
+def svg(text: str) -> str | None:
+    """A QR code as an SVG picture, dark on light on any background. None if the text is too long."""
+    try:
+        code = segno.make(text, error="l", micro=False)
+    except segno.DataOverflowError:
+        return None
+    out = io.BytesIO()
+    code.save(out, kind="svg", border=4, scale=4, dark="#000", light="#fff", xmldecl=False, svgns=True)
+    return out.getvalue().decode()

@@ -16,7 +16,7 @@ import orjson
 from smeg.cli.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, NODE, duration, mesh_argument
-from smeg.cli.program import report, shared_options, with_settings
+from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import ID_SHOWN, Cell, local_time, rows_of, show_rows
 from smeg.errors import LocalError
@@ -62,7 +62,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
     This needs the root key, which is where MESH was created. On another node, run `smeg-cli root use FILE` first.
     """
     result = settings.ask("admin-add", {"mesh": mesh, "node": node})
-    settings.show(result, lambda _: report("done", f"{node} is an admin of {mesh}"))
+    show_done(settings, result, f"{node} is an admin of {mesh}")
 
 
 @admin.command()
@@ -82,7 +82,7 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     stop working. NODE can also be a key that `admin list` shows.
     """
     result = settings.ask("admin-remove", {"mesh": mesh, "node": node, **({"undo": undo} if undo else {})})
-    settings.show(result, lambda _: report("done", f"{node} is no longer an admin of {mesh}"))
+    show_done(settings, result, f"{node} is no longer an admin of {mesh}")
 
 
 @click.group()
@@ -141,10 +141,7 @@ def forget(settings: CliSettings, mesh: str) -> None:
 
     It must have been exported. Admins can still invite and evict; only `admin add` needs the root key.
     """
-    settings.show(
-        settings.ask("root-forget", {"mesh": mesh}),
-        lambda _: report("done", f"the root key of {mesh} is not on this node"),
-    )
+    show_done(settings, settings.ask("root-forget", {"mesh": mesh}), f"the root key of {mesh} is not on this node")
 
 
 @root.command()

@@ -18,7 +18,7 @@ import click
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import FILE, config_option
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.decoding import decode
 from smeg.errors import LocalError
@@ -61,7 +61,7 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
             with suppress(LocalError):
                 # The backup is complete even if this fails. Then only the reminder in `status` remains.
                 confirm_written()
-    settings.show({"file": str(file)}, lambda _: report("done", f"the backup is in {file}; keep it on another machine"))
+    show_done(settings, {"file": str(file)}, f"the backup is in {file}; keep it on another machine")
 
 
 @click.command()
@@ -91,10 +91,10 @@ def restore(settings: CliSettings, file: Path, passphrase_file: str | None, conf
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     with closing(lock):
         names = restore_archive(folder, decrypted(sealed, passphrase_file))
-    settings.show({"meshes": list(names), "folder": str(folder)}, _restored)
+    settings.show({"meshes": list(names), "folder": str(folder)}, _show_restored)
 
 
-def _restored(result: Mapping[str, Any]) -> None:
+def _show_restored(result: Mapping[str, Any]) -> None:
     meshes = ", ".join(result["meshes"]) or "none"
     report("done", f"restored to {result['folder']}; meshes: {meshes}")
     report("hint", "start smeg-node with `smeg-cli up`")

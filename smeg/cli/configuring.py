@@ -14,7 +14,7 @@ import click
 
 from smeg.cli.files import PUBLIC, new_file
 from smeg.cli.parameters import output_option
-from smeg.cli.program import UNHEALTHY, report, shared_options, with_settings
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings, default_socket
 from smeg.cli.tables import show_rows
 from smeg.decoding import decode
@@ -44,11 +44,11 @@ def init(settings: CliSettings, output: Path | None) -> None:
 
     text = commented(default_config())
     if output is None:
-        settings.show({"configuration": text}, lambda _: click.echo(text, nl=False))
+        settings.show_text("configuration", text)
         return
     with new_file(output, PUBLIC) as write:
         write(text)
-    settings.show({"file": str(output)}, lambda _: report("done", _created_message(output)))
+    show_done(settings, {"file": str(output)}, _created_message(output))
 
 
 def _created_message(output: Path) -> str:

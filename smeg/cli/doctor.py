@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from smeg.answers.findings import DaemonFacts, Facts, MeshTest
     from smeg.config.configuration import Config
 
-GOSSIP_PORT = 51800
-"""The default TCP port for gossip."""
 _MAX_MEMBER_PORTS = 16
 """The most WireGuard ports of other members for which the firewall is checked."""
 _MAX_PARALLEL_TESTS = 8
@@ -100,12 +98,13 @@ def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
 
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
     from smeg.answers.port_check import own_ports, ports_found_closed
+    from smeg.config.keys import DEFAULT_GOSSIP_PORT
     from smeg.edges.system.firewalls import active_firewalls
 
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
-    others = [("tcp", GOSSIP_PORT), *(("udp", port) for port in udp_ports or (config.wireguard_port,))]
+    others = [("tcp", DEFAULT_GOSSIP_PORT), *(("udp", port) for port in udp_ports or (config.wireguard_port,))]
     firewalls, read_errors = active_firewalls(
         own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
     )

@@ -1,4 +1,4 @@
-"""`smeg-cli export`: writes the configuration of an interface, or of a new device, as a file for wg-quick.
+"""`smeg-cli export`: writes the configuration of an interface, or of a new static client, as a file for wg-quick.
 
 The private key never passes the control socket. It is read from its file in `stateDir`, which needs the permission to
 do so.
@@ -18,8 +18,8 @@ import click
 
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import address, duration, mesh_argument
-from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.parameters import FILE, address, duration, mesh_argument, output_option
+from smeg.cli.program import Ask, report, show_done, with_settings
 from smeg.cli.qr import qr_code
 from smeg.cli.settings import CliSettings
 from smeg.device.wg_quick import static_client, wg_quick
@@ -29,8 +29,7 @@ from smeg.errors import LocalError, RemoteError
 
 @click.command()
 @mesh_argument
-@click.option("--output", type=click.Path(path_type=Path, allow_dash=True), metavar="FILE",
-              help="Write to a new file that only you can read.")  # fmt: skip
+@output_option("Write to a new file that only you can read.")
 @click.option("--with-private-key", is_flag=True, help="Include the private key of this node. Keep the file secret.")
 @click.option(
     "--static",
@@ -48,12 +47,11 @@ from smeg.errors import LocalError, RemoteError
 @click.option(
     "--config",
     "config_file",
-    type=click.Path(path_type=Path),
+    type=FILE,
     metavar="FILE",
     help="The configuration file, to find the private key. Default: the one that smeg-node reads.",
 )
-@shared_options
-@click.make_pass_decorator(CliSettings, ensure=True)
+@with_settings
 def export(
     settings: CliSettings,
     mesh: str,
@@ -78,17 +76,16 @@ def export(
         return
     if expires is not None or dns or qr:
         raise click.UsageError("--expires, --dns and --qr need --static NAME")
-    to_file = output is not None and str(output) != "-"
-    if with_private_key and not to_file and sys.stdout.isatty():
+    if with_private_key and output is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE, or use a pipe")
     plan = settings.ask("plan", {"mesh": mesh})
     text = wg_quick(plan, private_key(plan, config_file) if with_private_key else None)
-    if output is None or not to_file:
-        settings.show({"configuration": text}, lambda _: click.echo(text, nl=False))
+    if output is None:
+        settings.show_text("configuration", text)
         return
     with new_file(output, PRIVATE) as write:
         write(text)
-    settings.show({"file": str(output)}, lambda _: report("done", f"saved for wg-quick in {output}"))
+    show_done(settings, {"file": str(output)}, f"saved for wg-quick in {output}")
 
 
 def _export_static(
@@ -100,22 +97,19 @@ def _export_static(
     output: Path | None,
     qr: bool,
 ) -> None:
-    to_file = output is not None and str(output) != "-"
-    if not to_file and not qr and settings.machine_format is None and sys.stdout.isatty():
+    if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
     draw = qr_code() if qr else None
-    with new_file(output, PRIVATE) if output is not None and to_file else nullcontext() as write:
-        added, text = made_static(settings.ask, mesh, name, expires, dns, _zone() if dns else "")
+    with new_file(output, PRIVATE) if output is not None else nullcontext() as write:
+        client, text = add_static_client(settings.ask, mesh, name, expires, dns, _zone() if dns else "")
         if write is not None:
             write(text)
-    device = {"name": added.get("name"), "address": added.get("address"), "expires": added.get("expires")}
     if write is not None:
-        settings.show(
-            {**device, "file": str(output)},
-            lambda _: report("done", f"{name} is now in {mesh}; its configuration is in {output}"),
+        show_done(
+            settings, {**client, "file": str(output)}, f"{name} is now in {mesh}; its configuration is in {output}"
         )
     elif settings.machine_format is not None:
-        settings.write({**device, "configuration": text})
+        settings.write({**client, "configuration": text})
     elif draw is None:
         click.echo(text, nl=False)
     if draw is not None and settings.machine_format is None:
@@ -130,11 +124,11 @@ def _zone() -> str:
     return "smeg"
 
 
-def made_static(
+def add_static_client(
     ask: Ask, mesh: str, name: str, expires: int | None, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> tuple[dict[str, Any], str]:
-    """Add a device. Returns the daemon's answer, and the configuration file for the device. This file has the only copy
-    of the private key."""
+    """Add a static client. Returns its name, address and expiry, and its configuration file. This file has the only
+    copy of the private key."""
     # Slow to import.
     from smeg.documents.keys import new_secret, wireguard_text, x25519_public
 
@@ -145,32 +139,32 @@ def made_static(
     added = ask("add-static", {**asked, **({"expires": expires} if expires is not None else {})})
     shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
     plan = {**plan, "routes": [*(plan.get("routes") or []), *shared]}
-    return added, static_client(added, plan, wireguard_text(key.reveal()), dns, zone)
+    client = {field: added.get(field) for field in ("name", "address", "expires")}
+    return client, static_client(added, plan, wireguard_text(key.reveal()), dns, zone)
 
 
 def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]) -> list[str]:
-    """The IPv4 networks outside the mesh's own by which a device reaches what members share: the ranges from `--as`,
-    and networks without a range. One that contains an endpoint of the peer is left out, or the tunnel would lead
-    through itself."""
+    """The IPv4 networks outside the mesh's own by which a static client reaches what members share: the ranges from
+    `--as`, and networks without a range. One that contains an endpoint of the peer is left out, or the tunnel would
+    lead through itself."""
     rows = [row for row in ask("shares", {})["shares"] if row["mesh"] == plan["mesh"]["name"]]
     networks = {ip_network(row["range"] or row["network"]) for row in rows}
     excluded = [IPv4Network(plan["ipv4"])]
     for endpoint in endpoints:
         with suppress(ValueError):
             excluded.append(IPv4Network(endpoint.rpartition(":")[0]))
-    four = sorted(network for network in networks if isinstance(network, IPv4Network))
-    return [str(network) for network in four if not any(map(network.overlaps, excluded))]
+    ipv4 = sorted(network for network in networks if isinstance(network, IPv4Network))
+    return [str(network) for network in ipv4 if not any(map(network.overlaps, excluded))]
 
 
 @click.command("delete-static")
 @mesh_argument
 @click.argument("name")
-@shared_options
-@click.make_pass_decorator(CliSettings, ensure=True)
+@with_settings
 def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
     """Remove a device that `export --static` has added."""
     result = settings.ask("delete-static", {"mesh": mesh, "name": spelt(name)})
-    settings.show(result, lambda _: report("done", f"{name} is no longer in {mesh}"))
+    show_done(settings, result, f"{name} is no longer in {mesh}")
 
 
 def private_key(plan: Mapping[str, Any], config_file: Path | None) -> str:
@@ -189,11 +183,11 @@ def private_key(plan: Mapping[str, Any], config_file: Path | None) -> str:
     try:
         key = read_secret(path)
     except (LocalError, OSError) as error:
-        raise LocalError("key-unreadable", f"cannot read {path}: {_words(error)}", hint) from None
+        raise LocalError("key-unreadable", f"cannot read {path}: {_reason(error)}", hint) from None
     if wireguard_text(x25519_public(key)) != plan.get("public_key"):
         raise LocalError("key-unreadable", f"the key in {path} does not belong to this interface", hint)
     return wireguard_text(key.reveal())
 
 
-def _words(error: LocalError | OSError) -> str:
+def _reason(error: LocalError | OSError) -> str:
     return error.problem.message if isinstance(error, LocalError) else error.strerror or str(error)

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from smeg.cli.parameters import NODE, mesh_argument, name, prefix
+from smeg.cli.parameters import NODE, mesh_argument, prefix, tag
 from smeg.cli.program import Ask, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.errors import LocalError
@@ -20,7 +20,7 @@ from smeg.errors import LocalError
               help="A route that NODE may advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Let NODE be an exit to the internet.")
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can only be a client.")
-@click.option("--tag", "tags", type=name, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
 @with_settings
 def grant(
     settings: CliSettings,
@@ -47,7 +47,7 @@ def grant(
 @click.argument("node", type=NODE)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True, help="A route that NODE may no longer advertise.")
 @click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit.")
-@click.option("--tag", "tags", type=name, multiple=True, help="A tag to remove; this applies at once.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove; this applies at once.")
 @with_settings
 def revoke(
     settings: CliSettings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]

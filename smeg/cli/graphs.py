@@ -40,16 +40,12 @@ def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | Non
     Without --format, the ending of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
     Graphviz. JSON and YAML list the nodes and edges.
     """
-    # Slow to import.
-    from smeg.answers.graph_text import dot, mermaid
-
     kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _kind_of(output)
     graph = fetch_graph(settings.ask, meshes)
     if settings.machine_format is not None:
         settings.write(graph_fields(graph))
         return
-    text = mermaid(graph) if kind == "mermaid" else dot(graph)
-    data = text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
+    data = render(graph, kind)
     if output is None:
         click.echo(data, nl=False)
         return
@@ -92,6 +88,15 @@ def graph_fields(graph: Graph) -> dict[str, object]:
         for edge in graph.edges.values()
     ]
     return {"nodes": nodes, "edges": edges}
+
+
+def render(graph: Graph, kind: str) -> bytes:
+    """The graph in one of `TEXTS` or `PICTURES`. Raises `LocalError`."""
+    # Slow to import.
+    from smeg.answers.graph_text import dot, mermaid
+
+    text = mermaid(graph) if kind == "mermaid" else dot(graph)
+    return text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
 
 
 def draw(text: str, kind: str, nodes: int) -> bytes:

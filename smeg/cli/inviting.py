@@ -1,10 +1,8 @@
-"""`smeg-cli invite`: creates a token, or a short code that is exchanged for one. Also reads both on the invited
-machine."""
+"""`smeg-cli invite`, `list-tokens` and `cancel-token`: manages the tokens and short codes with which nodes join."""
 
 from __future__ import annotations
 
-import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,20 +10,17 @@ import click
 from click.core import ParameterSource
 
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import Whole, duration, mesh_argument, name, one_of, output_option, prefix
-from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.parameters import Whole, duration, mesh_argument, one_of, output_option, prefix, tag
+from smeg.cli.program import Ask, report, show_done, with_settings
 from smeg.cli.qr import qr_code
 from smeg.cli.settings import CliSettings, default_socket
-from smeg.cli.tables import rows_of
-from smeg.cli.tokens import read_token
+from smeg.cli.tables import Cell, local_time, rows_of, show_rows
 from smeg.errors import LocalError, RemoteError
 from smeg.requests import TOKEN_HOURS
 
 if TYPE_CHECKING:
     from smeg.local.codes import Code
 
-JOIN_TIMEOUT = 60.0
-"""seconds. The daemon gives up earlier, and reports the reason."""
 CODE_SECONDS = 600
 """seconds for which a code is valid."""
 _CODE_TOKEN_SECONDS = 3600
@@ -54,12 +49,11 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
     "--prefix", "prefixes", type=prefix, multiple=True, help="A route that the new node may advertise; can be repeated."
 )
 @click.option("--exit", "exit_", is_flag=True, help="Let the new node be an exit to the internet.")
-@click.option("--tag", "tags", type=name, multiple=True, help="A tag for the new node, which rules can name.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="A tag for the new node, which rules can name.")
 @output_option("Write the token to a new file that only you can read.")
-@shared_options
-@click.pass_context
+@with_settings
 def invite(
-    context: click.Context,
+    settings: CliSettings,
     mesh: str,
     as_code: bool,
     qr: bool,
@@ -76,11 +70,10 @@ def invite(
     On the other machine, run `smeg-cli up CODE` or `smeg-cli up FILE`. Anyone with the token can join, so keep it
     secret.
     """
-    settings = context.ensure_object(CliSettings)
     rights = {"role": role, "prefixes": list(prefixes), "exit": exit_, **({"tags": list(tags)} if tags else {})}
     if as_code:
-        given = (context.get_parameter_source(name) for name in ("uses", "expires", "output"))
-        if any(source is not ParameterSource.DEFAULT for source in given):
+        sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
+        if any(source is not ParameterSource.DEFAULT for source in sources):
             raise click.UsageError(_CODE_EXCLUDES)
         _show_code(settings, mesh, rights, qr)
         return
@@ -94,7 +87,7 @@ def invite(
     with new_file(output, PRIVATE) as write:
         write(f"{_new_token(settings.ask, arguments)}\n")
     message = f"the token is in {output}; delete the file after use"
-    settings.show({"file": str(output)}, lambda _: report("done", message))
+    show_done(settings, {"file": str(output)}, message)
 
 
 def _new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
@@ -169,34 +162,47 @@ def private_address_note(ask: Ask, code: Code) -> str:
     )
 
 
-def read_invitation(source: str | None) -> str | Code:
-    """The short code `source`, or else the token that `read_token` finds there. Raises the same errors as
-    `read_token`."""
-    if source is not None and ("@" in source or not os.path.exists(source)):
-        # Slow to import.
-        from smeg.local.codes import is_code, parse_code
+@click.command()
+@mesh_argument
+@click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
+@with_settings
+def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
+    """List the tokens with which nodes can still join MESH.
 
-        if is_code(source):
-            return parse_code(source)
-    return read_token(source)
-
-
-def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
-    """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
-    if isinstance(invitation, str):
-        return {"token": invitation}
-    # Slow to import.
-    from smeg.edges.serving.code_client import fetch_token
-
-    # A code works only once, so check first that the daemon runs.
-    ask("status", {})
-    token, endpoint = fetch_token(invitation)
-    return {"token": token, "given_at": str(endpoint)}
+    Run this on the admin that created them: other nodes know only the tokens that have been used. The token behind a
+    short code is listed for an hour, because clocks may differ; the code itself works for ten minutes.
+    """
+    settings.show(tokens_of(settings.ask, mesh, everything), _show_tokens)
 
 
-def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
-    """Whether one of these members created a code."""
-    hosts = {endpoint.host for endpoint in code.dial_endpoints}
-    others = [row for row in members if row.get("self") is not True]
-    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
-    return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)
+def tokens_of(ask: Ask, mesh: str, everything: bool) -> dict[str, Any]:
+    """The daemon's answer to `list-tokens`: all tokens, or only the valid ones."""
+    result = ask("list-tokens", {"mesh": mesh})
+    rows = [row for row in rows_of(result, "tokens") if everything or row.get("state") == "valid"]
+    return {**result, "tokens": rows}
+
+
+def _show_tokens(result: Mapping[str, Any]) -> None:
+    columns: dict[str, Cell] = {
+        "TOKEN": "id",
+        "STATE": "state",
+        "EXPIRES": lambda row: local_time(row.get("expires")),
+        "USED": lambda row: f"{len(row.get('used_by') or ())} of {row.get('uses')}",
+        "BY": lambda row: ", ".join(row.get("used_by") or ()),
+    }
+    show_rows(result["tokens"], columns)
+    if not result["tokens"]:
+        report("note", "no valid token is known here; only the admin that created a token knows it before it is used")
+
+
+@click.command()
+@mesh_argument
+@click.argument("token", metavar="ID")
+@with_settings
+def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
+    """Cancel the token with this ID, as `list-tokens` shows it.
+
+    Nobody can join with it any more. Nodes that have joined stay.
+    """
+    result = settings.ask("cancel-token", {"mesh": mesh, "token": token})
+    show_done(settings, result, f"nobody can join {mesh} with the token {result.get('id')} any more")

@@ -15,7 +15,6 @@ from smeg import __version__
 from smeg.cli import names, sharing, views
 from smeg.cli.admins import admin, root
 from smeg.cli.backups import backup, restore
-from smeg.cli.clock_check import report_clock
 from smeg.cli.configuring import config
 from smeg.cli.connectivity import converge, ping
 from smeg.cli.doctor import doctor
@@ -25,17 +24,17 @@ from smeg.cli.exporting import delete_static, export
 from smeg.cli.granting import grant, revoke
 from smeg.cli.graphs import get_graph
 from smeg.cli.history import history
-from smeg.cli.inviting import JOIN_TIMEOUT, invite, join_arguments, read_invitation
+from smeg.cli.inviting import cancel_token, invite, list_tokens
+from smeg.cli.joining import join_mesh
 from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument, one_of
 from smeg.cli.program import UNHEALTHY, Program, report, shared_options, with_settings
 from smeg.cli.queries import query_mesh
 from smeg.cli.rekeying import rotate_key
-from smeg.cli.rules import allowed, rules
+from smeg.cli.rules import rules, show_allowed
 from smeg.cli.service import service
 from smeg.cli.settings import CliSettings
 from smeg.cli.shells import completion, manual
-from smeg.cli.tokens_of_mesh import cancel_token, list_tokens
 from smeg.cli.up import up
 from smeg.cli.watching import watch
 from smeg.errors import LocalError
@@ -58,9 +57,9 @@ class SmegCli(Program):
 
 
 _FROM_OTHER_MODULES = (
-    up, invite, service, evict, rotate_key, *sharing.COMMANDS, watch, get_graph, query_mesh, doctor, ping, converge,
-    *names.COMMANDS, rules, grant, revoke, admin, root, list_tokens, cancel_token, history, export, delete_static,
-    config, backup, restore, completion, manual,
+    up, invite, service, join_mesh, exit_, evict, rotate_key, *sharing.COMMANDS, watch, get_graph, query_mesh, doctor,
+    ping, converge, *names.COMMANDS, rules, grant, revoke, admin, root, list_tokens, cancel_token, history, export,
+    delete_static, config, backup, restore, completion, manual,
 )  # fmt: skip
 
 
@@ -76,9 +75,6 @@ def main() -> None:
     """
 
 
-main.add_command(exit_, "exit")
-
-
 @main.command("new-mesh")
 @click.argument("name")
 @click.option("--ipv4", type=sharing.mesh_range_or_none, metavar="RANGE|none",
@@ -92,20 +88,6 @@ def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:
     result = settings.ask("new-mesh", {"name": name})
     sharing.start_ipv4(settings.ask, result, ipv4)
     settings.show(result, views.made_mesh)
-
-
-@main.command("join-mesh")
-@click.argument("file", required=False)
-@with_settings
-def join_mesh(settings: CliSettings, file: str | None) -> None:
-    """Join a mesh with the token in FILE.
-
-    With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. Instead of FILE
-    you can also give a short code from `smeg-cli invite --code`.
-    """
-    request = join_arguments(settings.ask, read_invitation(file))
-    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), views.made_mesh)
-    report_clock(str(request["token"]))
 
 
 @main.command("leave-mesh")
@@ -184,7 +166,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
     if source is None and port is None:
         settings.show(settings.ask("why", {"destination": destination}), views.why)
         return
-    settings.show(settings.ask("why", {"source": source, "destination": destination, "port": port}), allowed)
+    settings.show(settings.ask("why", {"source": source, "destination": destination, "port": port}), show_allowed)
 
 
 @main.command()

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 import click
 
 from smeg.cli.parameters import Whole, mesh_argument, one_of
-from smeg.cli.program import report, with_settings
+from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.dns_labels import spelt
 
@@ -30,7 +27,7 @@ def put_alias(settings: CliSettings, mesh: str, alias: str) -> None:
         if alias
         else f"this node no longer has an alias in {mesh}"
     )
-    _change(settings, "put-alias", {"mesh": mesh, "alias": alias}, message)
+    show_done(settings, settings.ask("put-alias", {"mesh": mesh, "alias": alias}), message)
 
 
 @click.command("put-description")
@@ -47,7 +44,7 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
         if text
         else f"this node no longer has a description in {mesh}"
     )
-    _change(settings, "put-description", {"mesh": mesh, "description": text}, message)
+    show_done(settings, settings.ask("put-description", {"mesh": mesh, "description": text}), message)
 
 
 @click.command("set-service")
@@ -65,7 +62,7 @@ def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol
     """
     service = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
     message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"
-    _change(settings, "set-service", {"mesh": mesh, "service": service}, message)
+    show_done(settings, settings.ask("set-service", {"mesh": mesh, "service": service}), message)
 
 
 @click.command("delete-service")
@@ -76,12 +73,7 @@ def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol
 def delete_service(settings: CliSettings, mesh: str, name: str, protocol: str | None) -> None:
     """Withdraw a service that this node has announced."""
     arguments = {"mesh": mesh, "name": name, **({"protocol": protocol} if protocol else {})}
-    _change(settings, "delete-service", arguments, f"{name.lower()} is no longer announced to {mesh}")
-
-
-def _change(settings: CliSettings, command: str, arguments: Mapping[str, Any], message: str) -> None:
-    result = settings.ask(command, arguments)
-    settings.show(result, lambda _: report("done", message))
+    show_done(settings, settings.ask("delete-service", arguments), f"{name.lower()} is no longer announced to {mesh}")
 
 
 COMMANDS = (put_alias, put_description, set_service, delete_service)

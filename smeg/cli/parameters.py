@@ -10,9 +10,10 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import click
+from click.shell_completion import CompletionItem
 
 from smeg import notation
 from smeg.cli.settings import CliSettings
@@ -21,10 +22,8 @@ from smeg.dns_labels import WORDS, label
 from smeg.errors import LocalError, SmegError
 from smeg.model.restored import REPLACED
 
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
-
 _F = TypeVar("_F", bound=Callable[..., Any])
+_T = TypeVar("_T")
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT = 1.0
 _MAX_COMPLETIONS = 200
@@ -93,7 +92,7 @@ def seconds(text: str) -> float:
     return found
 
 
-def _parsed(read: Callable[[str], float], text: str) -> float:
+def _parsed(read: Callable[[str], _T], text: str) -> _T:
     try:
         return read(text)
     except ValueError as error:
@@ -131,15 +130,24 @@ def name(text: str) -> str:
     return text
 
 
+def tag(text: str) -> str:
+    """A valid tag, unchanged."""
+    # Slow to import.
+    from smeg.config.values import tag as read
+
+    try:
+        read(text)
+    except ValueError as error:
+        raise click.BadParameter(f"it {error}; a tag is {WORDS}") from None
+    return text
+
+
 def address(text: str) -> str:
     """An IP address without a zone, in canonical form."""
     # Slow to import.
     from smeg.config.values import address as read
 
-    try:
-        return str(read(notation.ordinary(text)))
-    except ValueError as error:
-        raise click.BadParameter(str(error)) from None
+    return str(_parsed(read, notation.ordinary(text)))
 
 
 class KnownName(click.types.StringParamType):
@@ -148,22 +156,12 @@ class KnownName(click.types.StringParamType):
 
     name = "text"
 
-    def __init__(self, command: str, rows: str) -> None:
-        """`command` is the command for the daemon, `rows` the field of its answer with the names."""
-        self._command = command
-        self._rows = rows
+    def __init__(self, list_names: Callable[[click.Context], list[str]]) -> None:
+        self._list_names = list_names
 
     def shell_complete(self, ctx: click.Context, param: click.Parameter, incomplete: str) -> list[CompletionItem]:
-        # Slow to import.
-        from click.shell_completion import CompletionItem
-
-        settings = ctx.find_object(CliSettings) or CliSettings()
         try:
-            if self._command == "members":
-                meshes = [str(ctx.params["mesh"])] if ctx.params.get("mesh") else _names(settings, "list-meshes", {})
-                names = [name for mesh in meshes for name in _names(settings, "members", {"mesh": mesh}, self._rows)]
-            else:
-                names = _names(settings, self._command, {}, self._rows)
+            names = self._list_names(ctx)
         except SmegError:
             return []
         # A shell would split a name with spaces into several words, and could misinterpret special characters.
@@ -171,12 +169,22 @@ class KnownName(click.types.StringParamType):
         return [CompletionItem(name) for name in plain if name.startswith(incomplete)][:_MAX_COMPLETIONS]
 
 
-def _names(settings: CliSettings, command: str, arguments: dict[str, str], rows: str = "meshes") -> list[str]:
+def _mesh_names(context: click.Context) -> list[str]:
+    return _names(context, "list-meshes", {}, "meshes")
+
+
+def _member_names(context: click.Context) -> list[str]:
+    meshes = [str(context.params["mesh"])] if context.params.get("mesh") else _mesh_names(context)
+    return [name for mesh in meshes for name in _names(context, "members", {"mesh": mesh}, "members")]
+
+
+def _names(context: click.Context, command: str, arguments: dict[str, str], rows: str) -> list[str]:
+    settings = context.find_object(CliSettings) or CliSettings()
     return [str(row.get("name")) for row in rows_of(settings.ask(command, arguments, _COMPLETION_TIMEOUT), rows)]
 
 
-MESH = KnownName("list-meshes", "meshes")
-NODE = KnownName("members", "members")
+MESH = KnownName(_mesh_names)
+NODE = KnownName(_member_names)
 
 
 class MeshArgument(click.Argument):

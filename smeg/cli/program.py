@@ -181,6 +181,11 @@ def report(label: str, text: str) -> None:
     print_labelled(label, without_token(text), _COLOURS.get(label, "cyan"), err=True)
 
 
+def show_done(settings: CliSettings, result: Mapping[str, Any], message: str) -> None:
+    """Print the result for a program, or else `done: message`."""
+    settings.show(result, lambda _: report("done", message))
+
+
 def report_error(problem: Problem) -> None:
     report("error", problem.message)
     if problem.hint:

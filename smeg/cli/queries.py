@@ -16,10 +16,8 @@ import click
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import TABLE, CliSettings, write_json
-from smeg.cli.tables import clean, rows_of, show_table
+from smeg.cli.tables import Row, clean, rows_of, show_table
 from smeg.errors import LocalError
-
-Row = Mapping[str, Any]
 
 MAX_EXPRESSION = 4096
 """characters."""

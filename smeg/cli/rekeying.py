@@ -11,7 +11,7 @@ import click
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.parameters import duration_or_zero, mesh_argument
 from smeg.cli.polling import poll_until
-from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import local_time, rows_of
 from smeg.errors import LocalError
@@ -38,7 +38,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     if end_old:
         ended = settings.ask("rotate-key", {"mesh": mesh, "end_old": True})
         _await_end(settings, mesh, ended, deadline)
-        settings.show(ended, lambda _: report("done", f"{ended.get('former')} has ended in {ended.get('mesh')}"))
+        show_done(settings, ended, f"{ended.get('former')} has ended in {ended.get('mesh')}")
         return 0
     answer = settings.ask("rotate-key", {"mesh": mesh, "overlap": overlap})
     _await_new_address(settings, mesh, answer, deadline)

@@ -13,13 +13,12 @@ import click
 
 from smeg.cli.configuring import read_text
 from smeg.cli.parameters import duration, mesh_argument
-from smeg.cli.program import UNHEALTHY, report, shared_options
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, clean, print_labelled, rows_of, show_rows
 from smeg.decoding import UNDECODED
 from smeg.errors import LocalError
 
-pass_settings = click.make_pass_decorator(CliSettings, ensure=True)
 _EXAMPLE = """\
 # Who may reach whom. `smeg-cli manual rules` explains everything.
 # groups:
@@ -30,8 +29,8 @@ allow:
 """The text to begin with in a mesh without rules. It allows as much."""
 TRIAL = "Bring the former rules back after this time, such as 60s, unless you run `smeg-cli rules confirm`."
 NO_RULES = "the mesh has no rules; everybody reaches everything"
-_SHOWN = 20
-"""changes or members that are listed."""
+_MAX_CHANGES = 20
+"""changes that are listed."""
 
 
 @click.group()
@@ -43,12 +42,11 @@ def rules() -> None:
 @rules.command()
 @mesh_argument
 @click.argument("file", type=click.Path(allow_dash=True))
-@shared_options
-@pass_settings
+@with_settings
 def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Find mistakes in the rules in FILE, with their lines. Nothing is changed."""
-    found = settings.ask("rules-check", {"mesh": mesh, "text": _text_of(file)})
-    settings.show(found, lambda _: _mistakes(file, found))
+    found = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    settings.show(found, lambda _: _show_mistakes(file, found))
     if found["mistakes"]:
         return UNHEALTHY
     report("done", f"{file} has no mistakes")
@@ -58,12 +56,11 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @rules.command()
 @mesh_argument
 @click.argument("file", type=click.Path(allow_dash=True))
-@shared_options
-@pass_settings
+@with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Show what the rules in FILE would change, and for whom. Nothing is changed."""
-    found = settings.ask("rules-check", {"mesh": mesh, "text": _text_of(file)})
-    settings.show(found, lambda _: _difference(file, found))
+    found = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    settings.show(found, lambda _: _show_difference(file, found))
     return UNHEALTHY if found["mistakes"] else 0
 
 
@@ -73,24 +70,23 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 @click.option("--confirm", "trial", type=duration, metavar="DURATION", help=TRIAL)
 @click.option("--replace", is_flag=True, help="Do so even if somebody else has changed the rules since.")
 @click.option("--yes", is_flag=True, help="Do not ask, even if the rules allow nothing.")
-@shared_options
-@pass_settings
+@with_settings
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Let the rules in FILE count for all members. This needs an admin.
 
     It first shows what changes for whom, and names the members that cannot enforce rules.
     """
-    return _apply(settings, mesh, file, _text_of(file), trial, replace, yes)
+    return _apply(settings, mesh, file, _read_rules(file), trial, replace, yes)
 
 
 def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool) -> int:
     found = settings.ask("rules-check", {"mesh": mesh, "text": text})
     if found["mistakes"]:
-        settings.show(found, lambda _: _mistakes(name, found))
+        settings.show(found, lambda _: _show_mistakes(name, found))
         return UNHEALTHY
     if settings.machine_format is None:
-        _mistakes(name, found)
-        _changes(found)
+        _show_mistakes(name, found)
+        _show_changes(found)
     for row in found["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
     questions = [f"{each} is another machine than in the present rules" for each in found["moved"]]
@@ -100,11 +96,11 @@ def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | 
             raise LocalError("unconfirmed", question, "add --yes if that is meant")
         click.confirm(f"{question}. Is that meant?", abort=True, err=True)
     asked = {"mesh": mesh, "text": text, "replace": replace, **({"trial": trial} if trial else {})}
-    settings.show(settings.ask("rules-apply", asked), _applied)
+    settings.show(settings.ask("rules-apply", asked), _show_applied)
     return 0
 
 
-def _applied(result: Mapping[str, Any]) -> None:
+def _show_applied(result: Mapping[str, Any]) -> None:
     version = result.get("version")
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
@@ -118,8 +114,7 @@ def _applied(result: Mapping[str, Any]) -> None:
 @rules.command()
 @mesh_argument
 @click.option("--confirm", "trial", type=duration, metavar="DURATION", help=TRIAL)
-@shared_options
-@pass_settings
+@with_settings
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     """Change the rules in your editor, and apply them. This needs an admin."""
     before = settings.ask("rules", {"mesh": mesh}).get("text") or _EXAMPLE
@@ -128,7 +123,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
         file.write(before)
     while True:
         click.edit(filename=name)
-        text = _text_of(name)
+        text = _read_rules(name)
         if text == before:
             os.unlink(name)
             report("done", "nothing was changed")
@@ -148,44 +143,40 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
 
 @rules.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def confirm(settings: CliSettings, mesh: str) -> None:
     """Keep the rules that `apply --confirm` has put on trial."""
-    settings.show(settings.ask("rules-confirm", {"mesh": mesh}), lambda _: report("done", "the rules stay"))
+    show_done(settings, settings.ask("rules-confirm", {"mesh": mesh}), "the rules stay")
 
 
 @rules.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def undo(settings: CliSettings, mesh: str) -> None:
     """End a trial at once, and bring the former rules back."""
-    settings.show(settings.ask("rules-undo", {"mesh": mesh}), lambda _: report("done", "the former rules are back"))
+    show_done(settings, settings.ask("rules-undo", {"mesh": mesh}), "the former rules are back")
 
 
 @rules.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def remove(settings: CliSettings, mesh: str) -> None:
     """Remove all rules, so that everybody reaches everything again."""
     answer = settings.ask("rules-remove", {"mesh": mesh})
-    settings.show(answer, lambda _: report("done", NO_RULES))
+    show_done(settings, answer, NO_RULES)
 
 
 @rules.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def show(settings: CliSettings, mesh: str) -> None:
     """Print the rules, in the form that `apply` reads."""
     found = settings.ask("rules", {"mesh": mesh})
     text = found["text"]
-    settings.show({"version": found["version"], "text": text}, lambda _: _text(text))
+    settings.show({"version": found["version"], "text": text}, lambda _: _show_text(text))
 
 
-def _text(text: str | None) -> None:
+def _show_text(text: str | None) -> None:
     if text is None:
         report("note", NO_RULES)
     else:
@@ -195,17 +186,16 @@ def _text(text: str | None) -> None:
 
 @rules.command()
 @mesh_argument
-@shared_options
-@pass_settings
+@with_settings
 def status(settings: CliSettings, mesh: str) -> int:
     """Show which members enforce the newest rules."""
     found = settings.ask("rules", {"mesh": mesh})
-    settings.show(found, _status)
+    settings.show(found, _show_status)
     late = any(row["state"] in ("not yet", "cannot") for row in found["members"])
     return UNHEALTHY if found["text"] is not None and late else 0
 
 
-def _status(found: Mapping[str, Any]) -> None:
+def _show_status(found: Mapping[str, Any]) -> None:
     if found["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         return
@@ -235,13 +225,13 @@ def _status(found: Mapping[str, Any]) -> None:
         show_rows(late, columns, ("PROBLEM",))
 
 
-def _mistakes(file: str, found: Mapping[str, Any]) -> None:
+def _show_mistakes(file: str, found: Mapping[str, Any]) -> None:
     for key, label, colour in (("mistakes", "problem", "red"), ("warnings", "warning", "yellow")):
         for row in found[key]:
             print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
 
 
-def _text_of(file: str) -> str:
+def _read_rules(file: str) -> str:
     """Bytes that are not UTF-8 are replaced. They do no harm in comments, and are reported elsewhere."""
     try:
         return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_text(file))
@@ -250,25 +240,25 @@ def _text_of(file: str) -> str:
         raise LocalError(error.problem.code, error.problem.message, hint) from None
 
 
-def _difference(file: str, found: Mapping[str, Any]) -> None:
-    _mistakes(file, found)
+def _show_difference(file: str, found: Mapping[str, Any]) -> None:
+    _show_mistakes(file, found)
     if not found["mistakes"]:
-        _changes(found)
+        _show_changes(found)
 
 
-def _changes(found: Mapping[str, Any]) -> None:
+def _show_changes(found: Mapping[str, Any]) -> None:
     changes = found["changes"]
-    for row in changes[:_SHOWN]:
+    for row in changes[:_MAX_CHANGES]:
         verb, colour = ("gain", "green") if row["gained"] else ("lose", "red")
         text = f"{verb}  {row['from']}: {row['services']} on {row['to']}"
         click.echo(click.style(clean(text), fg=colour))
-    if len(changes) > _SHOWN:
-        click.echo(f"and {len(changes) - _SHOWN} other changes")
+    if len(changes) > _MAX_CHANGES:
+        click.echo(f"and {len(changes) - _MAX_CHANGES} other changes")
     if not changes:
         click.echo("nothing changes for anybody")
 
 
-def allowed(result: Mapping[str, Any]) -> None:
+def show_allowed(result: Mapping[str, Any]) -> None:
     """Print whether the rules allow a connection, and why."""
     pair, reached = f"{result['from']} to {result['to']}", f"{result['from']} reaches {result['services']} there"
     if not result["version"]:

@@ -16,7 +16,7 @@ import click
 
 from smeg.cli.configuring import check_startable, configured, default_config
 from smeg.cli.polling import poll_for
-from smeg.cli.program import Ask, report, shared_options, with_settings
+from smeg.cli.program import Ask, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.serving.control_group import VIEWERS
 from smeg.edges.system.writable import can_write
@@ -60,7 +60,7 @@ def restart(settings: CliSettings) -> None:
     restart_daemon(settings)
     if (api := _api()) and api.runs:
         api.restart()
-    settings.show({"restarted": True}, lambda _: report("done", "smeg-node was restarted"))
+    show_done(settings, {"restarted": True}, "smeg-node was restarted")
 
 
 @service.command()
@@ -80,9 +80,7 @@ def remove(settings: CliSettings) -> None:
         # A mistake in the configuration must not keep anybody from removing the service.
         folder = default_config().state_dir
     lift_exit_guard(folder)
-    settings.show(
-        {"removed": done}, lambda _: report("done", "stopped smeg-node" if done else "the service was not installed")
-    )
+    show_done(settings, {"removed": done}, "stopped smeg-node" if done else "the service was not installed")
 
 
 def lift_exit_guard(folder: Path) -> None:
@@ -111,7 +109,7 @@ def allow(settings: CliSettings, user: str) -> None:
         # The daemon looks up the group only when it starts.
         restart_daemon(settings)
     done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
-    settings.show({"user": user}, lambda _: report("done", done))
+    show_done(settings, {"user": user}, done)
 
 
 def _serve_api(settings: CliSettings) -> dict[str, str]:

@@ -54,6 +54,10 @@ class CliSettings:
         else:
             self.write(result)
 
+    def show_text(self, field: str, text: str) -> None:
+        """Print a text unchanged, or for a program as an object with this one field."""
+        self.show({field: text}, lambda _: click.echo(text, nl=False))
+
     def write(self, content: object) -> None:
         """Print a value as JSON or YAML, depending on the options."""
         if self.machine_format == "yaml":

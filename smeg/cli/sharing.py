@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -10,13 +9,13 @@ import click
 
 from smeg.cli.granting import try_grant
 from smeg.cli.parameters import mesh_argument, name, network
-from smeg.cli.program import Ask, report, shared_options
+from smeg.cli.polling import poll_for
+from smeg.cli.program import Ask, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import Cell, rows_of, show_rows
+from smeg.cli.tables import ID_SHOWN, Cell, rows_of, show_rows
 from smeg.dns_labels import spelt
 from smeg.errors import LocalError
 
-pass_settings = click.make_pass_decorator(CliSettings, ensure=True)
 NONE = "none"
 """Instead of a network: the members have no IPv4 addresses."""
 PUBLISH_TIMEOUT = 3.0
@@ -30,8 +29,7 @@ PUBLISH_TIMEOUT = 3.0
 @click.option("--site", type=name, help="A name for the location of the network. Default: the name of this node.")
 @click.option("--translate/--no-translate", default=True,
               help="With --no-translate, machines there see the members' addresses, and need a route.")  # fmt: skip
-@shared_options
-@pass_settings
+@with_settings
 def share(settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool) -> None:
     """Let all members reach NETWORK through this machine, such as 192.168.1.0/24.
 
@@ -41,7 +39,7 @@ def share(settings: CliSettings, net: str, also_as: str | None, site: str | None
     rows = share_network(settings.ask, net, site, translate, also_as or "")
     known = [] if rows else settings.ask("status", {})["problems"]
     problems = [problem for problem in known if net in str(problem["message"])]
-    settings.show({"shares": rows, "problems": problems, "undo": f"smeg-cli unshare {net}"}, _shared)
+    settings.show({"shares": rows, "problems": problems, "undo": f"smeg-cli unshare {net}"}, _show_shared)
 
 
 def share_network(
@@ -69,19 +67,20 @@ def share_network(
             raise LocalError("range-taken", message, "choose other addresses with --as")
     refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
     if len(refused) == len(meshes):
-        command = f"smeg-cli grant {refused[0]['name']} {own[:12]} {' '.join(f'--prefix {each}' for each in networks)}"
+        command = (
+            f"smeg-cli grant {refused[0]['name']} {own[:ID_SHOWN]} {' '.join(f'--prefix {each}' for each in networks)}"
+        )
         hint = f"run `{command}` on an admin's machine, then this again"
         raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
     ask("share", {"network": net, "site": site_label, "translated": translate, "range": also_as})
-    until = time.monotonic() + PUBLISH_TIMEOUT
-    while True:
+    for _ in poll_for(PUBLISH_TIMEOUT):
         rows = [row for row in ask("shares", {})["shares"] if (row["node"], row["network"]) == (own, net)]
-        if rows or time.monotonic() > until:
-            return rows
-        time.sleep(0.1)
+        if rows:
+            break
+    return rows
 
 
-def _shared(result: Mapping[str, Any]) -> None:
+def _show_shared(result: Mapping[str, Any]) -> None:
     for problem in result["problems"]:
         report("problem", str(problem["message"]))
         report("hint", str(problem["hint"]))
@@ -96,23 +95,21 @@ def _shared(result: Mapping[str, Any]) -> None:
 
 @click.command()
 @click.argument("net", type=network, metavar="NETWORK")
-@shared_options
-@pass_settings
+@with_settings
 def unshare(settings: CliSettings, net: str) -> None:
     """Do not share NETWORK any more."""
     settings.ask("unshare", {"network": net})
-    settings.show({"unshared": net}, lambda _: report("done", f"members no longer reach {net} through this machine"))
+    show_done(settings, {"unshared": net}, f"members no longer reach {net} through this machine")
 
 
 @click.command()
-@shared_options
-@pass_settings
+@with_settings
 def shares(settings: CliSettings) -> None:
     """List the networks that members share."""
-    settings.show(settings.ask("shares", {}), _listed)
+    settings.show(settings.ask("shares", {}), _show_shares)
 
 
-def _listed(result: Mapping[str, Any]) -> None:
+def _show_shares(result: Mapping[str, Any]) -> None:
     columns: dict[str, Cell] = {
         "NETWORK": "network",
         "ALSO AS": "range",
@@ -169,8 +166,7 @@ def _unused_range(mesh_id: str) -> str:
 @click.option(
     "--range", "net", type=mesh_range, metavar="RANGE", help="The IPv4 network of MESH, such as 10.20.0.0/16."
 )
-@shared_options
-@pass_settings
+@with_settings
 def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:
     """Give all members IPv4 addresses, for programs that know only IPv4.
 
@@ -185,7 +181,7 @@ def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None
         summary = "members have IPv4 addresses only while somebody needs them"
     else:
         summary = "this node no longer asks for IPv4"
-    settings.show({"ipv4": switch, "range": signed}, lambda _: report("done", summary))
+    show_done(settings, {"ipv4": switch, "range": signed}, summary)
 
 
 def switch_ipv4(ask: Ask, mesh: str, on: bool, net: str = "") -> str:

@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
+import inspect
+import re
+from collections.abc import Iterator
 from importlib import resources
 
 import click
+from click.shell_completion import ShellComplete, get_completion_class
 
+from smeg import __version__
 from smeg.cli.program import with_settings
 from smeg.cli.sections import Sections
 from smeg.cli.settings import CliSettings
 
 SHELLS = ("bash", "zsh", "fish")
 _PROGRAM, _VARIABLE = "smeg-cli", "_SMEG_CLI_COMPLETE"
+_SHARED = ("socket", "json", "format", "timeout", "help")
+_FILES = (
+    ("/etc/smegmesh/node.yaml", "The configuration of smeg-node. Without root: ~/.config/smegmesh/node.yaml."),
+    ("/var/lib/smegmesh/node.yaml", "The configuration of smeg-node where /etc is read-only."),
+    ("/run/smegmesh/control.sock", "The socket of smeg-node. Without root: it is in $XDG_RUNTIME_DIR/smegmesh."),
+)
 
 
 @click.command()
@@ -26,15 +37,12 @@ def completion(settings: CliSettings, shell: str) -> None:
 
     fish: smeg-cli completion fish > ~/.config/fish/completions/smeg-cli.fish
     """
-    # Slow to import.
-    from click.shell_completion import ShellComplete, get_completion_class
-
     shell_class = get_completion_class(shell)
     assert shell_class is not None, "click knows these three"
     completer = shell_class(click.Group(), {}, _PROGRAM, _VARIABLE)
     # The `source` method of the subclass would start the shell to find out its version.
     text = ShellComplete.source(completer)
-    settings.show({"script": text}, lambda _: click.echo(text, nl=False))
+    settings.show_text("script", text)
 
 
 @click.command()
@@ -48,10 +56,8 @@ def manual(context: click.Context, settings: CliSettings, page: str | None) -> N
     """
     root = context.find_root().command
     assert isinstance(root, Sections)
-    from smeg.cli.manual import manual_page
-
     text = manual_page(root, _PROGRAM) if page is None else _documentation(page)
-    settings.show({"manual": text}, lambda _: click.echo(text, nl=False))
+    settings.show_text("manual", text)
 
 
 def _documentation(page: str) -> str:
@@ -61,3 +67,76 @@ def _documentation(page: str) -> str:
     if page not in pages:
         raise click.BadParameter(f"there is no page {page!r}, but these: {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")
+
+
+def manual_page(program: Sections, name: str) -> str:
+    """The manual page of a group of commands, from their help texts. The format is that of man(7), groff_char(7)."""
+    context = click.Context(program, info_name=name)
+    paragraphs = _paragraphs(program)
+    lines = [
+        f'.TH {name.upper()} 1 "" "smegmesh {__version__}" "User Commands"',
+        ".SH NAME",
+        f"{_escaped(name)} \\- {_escaped(_first_sentence(paragraphs[0]))}",
+        ".SH SYNOPSIS",
+        f".B {_escaped(name)}",
+        "[\\fIOPTIONS\\fR] \\fICOMMAND\\fR [\\fIARGUMENTS\\fR]",
+        ".SH DESCRIPTION",
+    ]
+    lines += _separated(paragraphs)
+    lines.append(".SH COMMANDS")
+    for command_name in (each for _, names in program.in_sections(program.commands) for each in names):
+        command = program.commands[command_name]
+        lines += _command_lines(command, click.Context(command, info_name=command_name, parent=context), command_name)
+    lines += [".SH OPTIONS OF EVERY COMMAND", "They can come before or after the command."]
+    for option in program.params:
+        lines += _option_lines(option, context)
+    lines.append(".SH FILES")
+    for path, meaning in _FILES:
+        lines += [".TP", f"\\fI{_escaped(path)}\\fR", _escaped(meaning)]
+    lines += [".SH ENVIRONMENT", ".TP", "\\fBNO_COLOR\\fR", "Set it to turn colours off; see no\\-color.org."]
+    return "\n".join([*lines, ""])
+
+
+def _command_lines(command: click.Command, context: click.Context, name: str) -> Iterator[str]:
+    if isinstance(command, click.Group):
+        for inner_name, inner in command.commands.items():
+            inner_context = click.Context(inner, info_name=inner_name, parent=context)
+            yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
+        return
+    arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
+    own = [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED and not p.hidden]
+    options = " [\\fIOPTIONS\\fR]" if own else ""
+    yield f".SS {_escaped(' '.join([name, *arguments]))}{options}"
+    yield from _separated(_paragraphs(command))
+    for option in own:
+        yield from _option_lines(option, context)
+
+
+def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[str]:
+    record = option.get_help_record(context)
+    if record is not None:
+        names, help_text = record
+        yield from (".TP", f"\\fB{_escaped(names)}\\fR", _escaped(" ".join(help_text.split())) or "\\&")
+
+
+def _separated(paragraphs: list[str]) -> Iterator[str]:
+    for number, paragraph in enumerate(paragraphs):
+        yield from ([".PP"] if number else [])
+        yield _escaped(paragraph) or "\\&"
+
+
+def _paragraphs(command: click.Command) -> list[str]:
+    text = inspect.cleandoc(command.help or "")
+    return [" ".join(part.split()) for part in re.split(r"\n\s*\n", text)] or [""]
+
+
+def _first_sentence(text: str) -> str:
+    sentence = text.split(". ")[0].rstrip(".")
+    return sentence[:1].lower() + sentence[1:]
+
+
+def _escaped(text: str) -> str:
+    """Escape text so that roff prints it unchanged. Dashes stay ASCII dashes, which can be copied into a shell."""
+    escaped = text.replace("\\", "\\e").replace("-", "\\-").replace("'", "\\(aq").replace("`", "\\(ga")
+    escaped = escaped.replace("^", "\\(ha").replace("~", "\\(ti")
+    return f"\\&{escaped}" if escaped.startswith(".") else escaped

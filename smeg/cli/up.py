@@ -12,20 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from smeg.cli.clock_check import report_clock
 from smeg.cli.config_update import update_config
 from smeg.cli.configuring import configured
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.doctor import active_firewall, closed_ports
-from smeg.cli.inviting import (
-    JOIN_TIMEOUT,
-    invited_by,
-    join_arguments,
-    may_belong_to_code,
-    new_code,
-    private_address_note,
-    read_invitation,
-)
+from smeg.cli.inviting import may_belong_to_code, new_code, private_address_note
+from smeg.cli.joining import JOIN_TIMEOUT, invited_by, join_arguments, read_invitation, report_clock
 from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.polling import poll_for

@@ -17,9 +17,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from starlette.datastructures import Headers
 
-from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, check_body, check_request
+from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, Bucket, check_body, check_request
 from smeg.api.main import known_hosts, local_names
-from smeg.api.rates import Bucket
 from smeg.api.serving import MAX_CONNECTIONS
 from smeg.documents.keys import Secret
 from tests.api.api_service import IMPATIENT, Service, api_service
@@ -37,7 +36,7 @@ NOBODY = 65534
 
 def verdict(headers: list[tuple[str, str]], path: str = PATH) -> str:
     raw = [(name.encode(), value.encode("latin-1")) for name, value in headers]
-    refused = check_request(RULES, "GET", path, Headers(raw=raw))
+    refused = check_request(RULES, path, Headers(raw=raw))
     return refused.problem.code if refused is not None else "passes"
 
 

@@ -110,6 +110,16 @@ def test_an_invalid_name_is_refused_before_anything_is_started(daemon: CannedDae
     assert f"'{option}': it is 'Büro PC' (did you mean büro-pc?)" in result.stderr
 
 
+@pytest.mark.parametrize("command", ["grant paris web", "revoke paris web", "invite paris"])
+@pytest.mark.parametrize(("typed", "meant"), [("tag:server", "server"), ("TAG:Büro", "büro"), ("a:b", "a-b")])
+def test_a_tag_written_as_in_rules_is_refused_with_its_bare_name(
+    daemon: CannedDaemon, command: str, typed: str, meant: str
+) -> None:
+    result = run(daemon, *command.split(), "--tag", typed)
+    assert (result.exit_code, daemon.asked) == (2, [])
+    assert f"(did you mean {meant}?)" in result.stderr
+
+
 def test_a_prefix_with_an_address_in_it_is_refused_with_the_one_that_was_meant(daemon: CannedDaemon) -> None:
     for written, meant in (("10.0.0.7/8", "10.0.0.0/8"), ("2001:db8::7/32", "2001:db8::/32")):
         result = run(daemon, "invite", "paris", "--prefix", written)

@@ -15,9 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.cli.main import main
-from smeg.cli.manual import manual_page
 from smeg.cli.sections import Sections
-from smeg.cli.shells import SHELLS
+from smeg.cli.shells import SHELLS, manual_page
 from tests.canned_daemon import CannedDaemon
 
 ROOT = Path(__file__).parents[2]

@@ -1,6 +1,7 @@
-"""Reads tokens: from a file, standard input or the terminal, and never from arguments or the environment.
+"""`smeg-cli join-mesh`: reads a token or a short code on the invited machine, and joins with it.
 
-Only the daemon checks whether a token is valid. No error message contains a token.
+A token is read from a file, standard input or the terminal, and never from arguments or the environment. Only the
+daemon checks whether it is valid. No error message contains a token.
 """
 
 from __future__ import annotations
@@ -10,15 +11,26 @@ import re
 import select
 import sys
 import termios
-from collections.abc import Iterator
+import time
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from smeg.cli import views
+from smeg.cli.program import Ask, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.clock import APART, difference, how_to_set
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.errors import LocalError
 
+if TYPE_CHECKING:
+    from smeg.local.codes import Code
+
+JOIN_TIMEOUT = 60.0
+"""seconds. The daemon gives up earlier, and reports the reason."""
 MAX_TOKEN = 32 * 1024
 """The most characters of a token. A request to the daemon has room for them."""
 MAX_PASTED = 4 * MAX_TOKEN
@@ -32,7 +44,70 @@ _CONTROL_D, _CONTROL_U = b"\x04", b"\x15"
 """Control-D ends the input, and Control-U deletes it."""
 
 
-def read_token(source: str | None) -> str:
+@click.command("join-mesh")
+@click.argument("file", required=False)
+@with_settings
+def join_mesh(settings: CliSettings, file: str | None) -> None:
+    """Join a mesh with the token in FILE.
+
+    With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. Instead of FILE
+    you can also give a short code from `smeg-cli invite --code`.
+    """
+    request = join_arguments(settings.ask, read_invitation(file))
+    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), views.made_mesh)
+    report_clock(str(request["token"]))
+
+
+def read_invitation(source: str | None) -> str | Code:
+    """The short code `source`, or else the token that `_read_token` finds there. Raises the same errors as
+    `_read_token`."""
+    if source is not None and ("@" in source or not os.path.exists(source)):
+        # Slow to import.
+        from smeg.local.codes import is_code, parse_code
+
+        if is_code(source):
+            return parse_code(source)
+    return _read_token(source)
+
+
+def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
+    """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
+    if isinstance(invitation, str):
+        return {"token": invitation}
+    # Slow to import.
+    from smeg.edges.serving.code_client import fetch_token
+
+    # A code works only once, so check first that the daemon runs.
+    ask("status", {})
+    token, endpoint = fetch_token(invitation)
+    return {"token": token, "given_at": str(endpoint)}
+
+
+def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
+    """Whether one of these members created a code."""
+    hosts = {endpoint.host for endpoint in code.dial_endpoints}
+    others = [row for row in members if row.get("self") is not True]
+    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
+    return any(endpoint.rpartition(":")[0].strip("[]") in hosts for endpoint in endpoints)
+
+
+def report_clock(token: str) -> None:
+    """Warn if this host's clock shows a time at which the token, which it has just used, was not valid."""
+    # Slow to import.
+    from smeg.documents.tokens import read_token
+
+    try:
+        invite, wall = read_token(token).invite, int(time.time())
+    except LocalError:
+        # The daemon has accepted the token. It does not matter if this program cannot read it.
+        return
+    if not invite.serial - APART <= wall <= invite.deadline + APART:
+        ahead = wall - invite.serial
+        report("note", f"this host's clock is about {difference(ahead)}")
+        report("hint", how_to_set(ahead))
+
+
+def _read_token(source: str | None) -> str:
     """The token in the file `source`, without surrounding text. `-` stands for standard input. With None it is typed at
     the terminal, which does not show it.
 
