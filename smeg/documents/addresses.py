@@ -55,23 +55,9 @@ def overlay_address(mesh: str, wireguard: bytes, collision: int = 0) -> IPv6Addr
     return IPv6Address(overlay_prefix(mesh).network_address.packed[:8] + interface_id)
 
 
-class _Host(IPv6Network):
-    """The prefix of a single address. There is one for each member, so it stores nothing but the address."""
-
-    netmask = IPv6Address(2**128 - 1)
-    _prefixlen = 128
-
-    def __init__(self, address: object, strict: bool = True) -> None:
-        if isinstance(address, IPv6Address):
-            self.network_address = address
-        else:
-            # `IPv6Network` itself makes objects of this class, for example as supernets.
-            super().__init__(address, strict)
-
-
 def host_prefix(address: IPv6Address) -> IPv6Network:
-    """The /128 of an address. It shares the address object and takes 80 bytes, where `ipaddress` takes 500."""
-    return _Host(address)
+    """The /128 of an address."""
+    return prefix(int(address), 128)
 
 
 def node_id(key: NodeKey) -> str:

@@ -1,7 +1,6 @@
-"""Signs admin changes, which appoint and remove admins, and the other documents of admins in the form of an eviction.
+"""Signs the documents of admins, whose types `removes` lists and reads.
 
-`removes` reads them, and lists their types. The root key signs admin changes, too, under a certificate that makes it an
-admin.
+The root key signs admin changes, too, under a certificate that makes it an admin.
 """
 
 from __future__ import annotations
@@ -21,19 +20,20 @@ from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS
 from smeg.documents.removes import (
     AdminChange,
-    Eviction,
     InviteEnd,
+    NodeEviction,
+    Revocation,
     admin_change_key,
+    admin_fields,
+    cancellation_key,
     confirmation_key,
+    history_list_key,
+    invite_fields,
     key_prefixes,
-    lasting_eviction_key,
-    seal_evict,
+    lasting_key,
 )
-from smeg.documents.signing import Document, encode
+from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.moved import departed
-
-LISTS = 16
-"""Lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 
 __getattr__ = departed(__name__)
 
@@ -49,30 +49,28 @@ def seal_admin_change(
     by: Document,
     seed: Secret,
     serial: int = 0,
-    stands: Iterable[bytes] = (),
+    still_valid: Iterable[bytes] = (),
     appoints: bool = False,
     part: int = 0,
     parts: int = 1,
 ) -> Document:
     """Make `about` an admin, or end this certificate and all earlier ones of the same key.
 
-    `by` is the certificate of the admin that signs, and `seed` the seed of its key. `stands` has the first 8 bytes of
-    the hashes of documents by the removed admin that stay valid. If one document has no room for all of them, it is one
-    of several `parts`.
+    `by` is the certificate of the admin that signs, and `seed` the seed of its key. If one document has no room for all
+    of `still_valid`, it is one of several `parts`.
     """
     signer = node_key(seed)
     more = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
     more |= {"part": part, "parts": parts} if parts > 1 else {}
     key = admin_change_key(about.key, signer, appoints, part if parts > 1 else None)
-    kept = frozenset(stands)
-    return seal_evict(mesh, key, max(serial, about.serial), by, seed, kept, "", more=more)
+    return seal(Kind.REMOVE, mesh, more | admin_fields(key, max(serial, about.serial), by, set(still_valid)), seed)
 
 
 def seal_admin_removal(
-    mesh: str, about: AdminCertificate, by: Document, seed: Secret, serial: int, stands: Iterable[bytes]
+    mesh: str, about: AdminCertificate, by: Document, seed: Secret, serial: int, still_valid: Iterable[bytes]
 ) -> list[Document]:
-    """End an admin, in as many documents as `stands` needs. It has at most `MAX_PARTS` times `MAX_ADMITTED` hashes."""
-    kept = sorted(stands)
+    """End an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
+    kept = sorted(still_valid)
     chunks = [kept[at : at + MAX_ADMITTED] for at in range(0, max(1, len(kept)), MAX_ADMITTED)]
     return [
         seal_admin_change(mesh, about, by, seed, serial, chunk, part=part, parts=len(chunks))
@@ -85,9 +83,8 @@ def seal_confirmation(
 ) -> Document:
     """Confirm these nodes, which all have the same `part_of`. They stay, whatever others do with the token by which
     they came."""
-    more = {"confirms": part, "at": serial}
-    kept = key_prefixes(nodes)
-    return seal_evict(mesh, confirmation_key(node_key(seed), part), serial, by, seed, kept, "", more=more)
+    fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
+    return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
 
 def part_of(node: NodeKey) -> int:
@@ -96,25 +93,41 @@ def part_of(node: NodeKey) -> int:
     return 1 + node[0] % MAX_PARTS
 
 
-def is_expiry(evict: Eviction, invite: InviteCertificate) -> bool:
-    """Whether this ends an invitation because it had expired."""
-    return isinstance(evict, InviteEnd) and evict.at >= invite.deadline
+def seal_history_list(
+    mesh: str, by: Document, seed: Secret, part: int, serial: int, entries: Iterable[bytes]
+) -> Document:
+    fields = admin_fields(history_list_key(node_key(seed), part), serial, by, entries)
+    return seal(Kind.REMOVE, mesh, {"at": serial, **fields}, seed)
 
 
 def seal_lasting(
-    mesh: str, evict: Eviction, by: Document, seed: Secret, admitted: frozenset[bytes], closed: bool, at: int = 0
+    mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
-    """Sign an evict again so that it lasts, with the nodes that stay in spite of it.
+    """Sign an eviction again as a `LastingEviction`. Otherwise a later eviction of the same node would take back what
+    only this one says."""
+    subject, invite = eviction.subject, eviction.invite
+    fields = admin_fields(lasting_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
+    fields |= invite_fields(invite, closed)
+    return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
 
-    Under the node's own key there is room for one evict. So a later one would take back what only the earlier one says.
-    """
-    key = lasting_eviction_key(evict.evicted, evict.invite, node_key(seed))
-    more = {"evicted": encode(evict.evicted), "at": at}
-    return seal_evict(mesh, key, evict.serial, by, seed, admitted, "", evict.invite or None, closed, more)
+
+def seal_invite_end(
+    mesh: str, invite: bytes, by: Document, seed: Secret, staying: Iterable[NodeKey], at: int
+) -> Document:
+    """End the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
+    subject = cancellation_key(invite)
+    fields = admin_fields(lasting_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
+    fields |= invite_fields(invite, closed=True)
+    return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
 
 
-def is_valid_admin_change(remove: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
+def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
+    """Whether this ends an invitation because it had expired."""
+    return isinstance(revocation, InviteEnd) and revocation.at >= invite.deadline
+
+
+def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
     """Whether the admin `by` may have signed this admin change about `about`, and it is kept under the right key. There
     are no admin changes about the root key."""
-    key = admin_change_key(about.key, by.key, remove.appoints, remove.part if remove.parts > 1 else None)
-    return about.key != about.root and remove.node == key and remove.serial >= about.serial
+    key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
+    return about.key != about.root and change.node == key and change.serial >= about.serial

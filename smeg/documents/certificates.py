@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
-from functools import lru_cache
 from ipaddress import IPv6Network
 
 from smeg.documents.addresses import mesh_id
@@ -75,13 +74,7 @@ def _read_grant(fields: Fields) -> Grant:
         role = Role(fields.text("role", 10))
     except ValueError as error:
         raise RemoteError("malformed", "the role in the certificate is neither peer nor client") from error
-    return _grant(role, fields.prefixes("prefixes"), fields.flag("exit"), fields.integer("expires", 0, MAX_TIME))
-
-
-@lru_cache(maxsize=256)
-def _grant(role: Role, prefixes: tuple[IPv6Network, ...], exit_allowed: bool, expires: int) -> Grant:
-    """Make a grant. Nearly all members of a mesh have the same one, so they share an object."""
-    return Grant(role, prefixes, exit_allowed, expires)
+    return Grant(role, fields.prefixes("prefixes"), fields.flag("exit"), fields.integer("expires", 0, MAX_TIME))
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import lru_cache
-from ipaddress import ip_address, ip_network
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 from smeg.errors import RemoteError
 
@@ -41,7 +41,7 @@ class Endpoint:
 def parse_endpoint(text: str) -> Endpoint:
     """Parse an endpoint. A literal address gets its canonical form. Raises `RemoteError`."""
     found = _FORM.match(text)
-    port = _port(found["port"]) if found is not None else 0
+    port = int(found["port"]) if found is not None else 0
     if found is None or not 0 < port < 65536:
         raise RemoteError("bad-endpoint", f"{text!r} is not an endpoint", "write host:port, or [address]:port for IPv6")
     host = found["v6"] or found["host"]
@@ -53,46 +53,25 @@ def parse_endpoint(text: str) -> Endpoint:
         return Endpoint(host.lower(), port)
     if bool(found["v6"]) != (address.version == 6):
         raise RemoteError("bad-endpoint", f"{text!r}: only an IPv6 address has brackets, and it needs them")
-    return Endpoint(address.text, port)
-
-
-@lru_cache(maxsize=256)
-def _port(text: str) -> int:
-    """The number of a port. Most members have the same two or three ports, so they share the objects."""
-    return int(text)
+    return Endpoint(str(address), port)
 
 
 def is_dialable(host: str) -> bool:
     """Whether a host could listen at this address, as far as the address tells. Always true for host names."""
     address = _address(host)
-    return address is None or address.dialable
+    return address is None or not (address.is_multicast or address.is_unspecified)
 
 
 def is_private(host: str) -> bool:
     """Whether an address is valid only within a network. Always false for host names."""
-    try:
-        address = ip_address(host)
-    except ValueError:
-        return False
-    return any(address in network for network in _PRIVATE)
-
-
-@dataclass(frozen=True, slots=True)
-class _Address:
-    """The properties of a literal address that are used here."""
-
-    version: int
-    text: str
-    """The canonical form."""
-    dialable: bool
+    address = _address(host)
+    return address is not None and any(address in network for network in _PRIVATE)
 
 
 @lru_cache(maxsize=256)
-def _address(host: str) -> _Address | None:
-    """None if `host` is not an address. The last few results are remembered, because a record names its host several
-    times."""
+def _address(host: str) -> IPv4Address | IPv6Address | None:
+    """None if `host` is not an address. The results are cached, because a record names its host several times."""
     try:
-        address = ip_address(host)
+        return ip_address(host)
     except ValueError:
         return None
-    return _Address(address.version, str(address), not (address.is_multicast or address.is_unspecified))

@@ -43,15 +43,15 @@ class PresenceReport:
 
 
 def read_presence_report(packed: bytes) -> PresenceReport | None:
-    """Unpack an attendance. None if it is empty or malformed."""
+    """Unpack a report. None if it is empty or malformed."""
     if not _DAYS.size <= len(packed) <= MAX_PACKED or (len(packed) - _DAYS.size) % _NAMED.size:
         return None
     day, since = _DAYS.unpack_from(packed)
     return PresenceReport(day, since, dict(_NAMED.iter_unpack(packed[_DAYS.size :])))
 
 
-def attendance_in(value: object) -> bytes:
-    """The attendance in a field of a record, still packed. A malformed field is ignored, but the record counts: older
+def presence_report_in(value: object) -> bytes:
+    """The report in a field of a record, still packed. A malformed field is ignored, but the record counts: older
     versions accept such a record, and all replicas have to hold the same."""
     if not isinstance(value, str) or len(value) > 2 * MAX_PACKED:
         return b""

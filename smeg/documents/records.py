@@ -15,7 +15,7 @@ from smeg.documents.certificates import FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.packing import pack, unpack
-from smeg.documents.presence_reports import attendance_in
+from smeg.documents.presence_reports import presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_card
 from smeg.documents.profile import FIELDS as CARD_FIELDS
 from smeg.documents.signing import HASH_BYTES, Document, Fields, Kind, encode, seal
@@ -33,15 +33,14 @@ MAX_VIA = 40
 MAX_NAMESAKES = 8
 """The most members that a record can name, which had the node's name before."""
 MAX_ADMITTED = 4000
-"""The most nodes that one evict can list as staying, although the evicted peer had admitted them."""
+"""The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
 MAX_REASON = 16
 """bytes of the reason why a node is a client."""
 MAX_PARTS = 16
 """lists of confirmed members that an admin keeps, and documents of one admin change."""
 PREFIX_BYTES = 8
-"""bytes of a node's key that stand for it in the list of an evict."""
+"""bytes of a node's key that stand for it in a list that an admin signs."""
 NOBODY = NodeKey(b"")
-NOTHING: Mapping[str, object] = {}
 
 __getattr__ = departed(__name__)
 
@@ -128,7 +127,7 @@ class CertifiedNode:
     invite: bytes | None
     """Hash of the invite; None when an admin issued the certificate itself."""
     parent: CertifiedNode | None = field(default=None, repr=False, compare=False)
-    """The standing under which the countersigner signed; None when an admin issued the certificate itself."""
+    """The countersigner, as it was certified when it signed; None when an admin issued the certificate itself."""
     packed: bytes = field(default=b"", repr=False, compare=False)
     """The node certificate and the countersignature, packed by the certificate store."""
     original_invite: bytes | None = None
@@ -160,8 +159,13 @@ class CertifiedNode:
         """Hash of the invite with which the node has joined. Unlike `invite`, it stays after a renewal."""
         return self.invite or self.original_invite
 
+    @property
+    def signed_by_admin(self) -> bytes:
+        """Hash of the document in this chain that the admin signed: the invite, or else the node certificate."""
+        return self.invite or self.certificate
+
     def with_ancestors(self) -> Iterator[CertifiedNode]:
-        """This standing, then those on which it rests, up to one that comes directly from an admin."""
+        """This node, its countersigner, and so on, up to a node whose certificate comes directly from an admin."""
         at: CertifiedNode | None = self
         while at is not None:
             yield at
@@ -170,7 +174,7 @@ class CertifiedNode:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A member of the mesh, with its record and its standing."""
+    """A member of the mesh, with its record and what its certificates prove."""
 
     key: NodeKey
     record: Record
@@ -247,7 +251,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.presence_report)}, seed)
         if len(document.raw) <= MAX_RECORD:
             return document
-        # If the attendance does not fit, it is left out. A record that an older version has filled to its limit has to
+        # If the report does not fit, it is left out. A record that an older version has filled to its limit has to
         # stay valid.
     return seal(Kind.RECORD, mesh, {**own.extra, **fields}, seed)
 
@@ -275,17 +279,9 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         fields.integer("protocol", 1, MAX_VERSION, 1),
         intern(fields.text("client", MAX_REASON, "")),
         fields.node_keys("namesakes", MAX_NAMESAKES),
-        attendance_in(fields.some(["attendance"]).get("attendance")),
+        presence_report_in(fields.some(["attendance"]).get("attendance")),
         fields.integer("relays", 0, 1, 1) == 1,
     )
-
-
-def deduplicate(record: Record, certified: CertifiedNode) -> None:
-    """Let a record share the key and the hash that its standing holds. They are equal, and with thousands of members
-    the copies add up."""
-    assert (record.node, record.credential) == (certified.node, certified.credential)
-    object.__setattr__(record, "node", certified.node)
-    object.__setattr__(record, "credential", certified.credential)
 
 
 def _keepalive(fields: Fields) -> int:

@@ -1,36 +1,40 @@
-"""Removes: signed documents that end a membership, and other documents of admins that have the same form.
+"""Documents of the kind `remove`: leaves, evictions, and everything else that admins sign for the whole mesh.
 
 | Type | What it says | The key under which replicas keep it |
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
-| `Eviction` | An admin evicts a node. | that of the node |
-| `LastingEviction` | The same, and no later eviction replaces it. | `lasting_eviction_key` |
-| `InviteEnd` | Nobody can join with an invitation any more. | `lasting_eviction_key` |
+| `NodeEviction` | An admin evicts a node. | that of the node |
+| `LastingEviction` | The same, and no later eviction replaces it. | `lasting_key` |
+| `InviteEnd` | Nobody can join with an invitation any more. | `lasting_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
-| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_eviction_key` |
-| a list of the history | These entries belong to the history of the mesh. | `history_list_key` |
+| `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
+| `HistoryList` | These entries belong to the history of the mesh. | `history_list_key` |
 
-Release 1 knows the first two. To it, the others evict nodes that do not exist: it keeps them and passes them on. A list
-of the history has the type `Eviction`, because only its key tells what it is.
+They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
+they evict nodes that do not exist. `admin_documents` signs them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from dataclasses import fields as dataclass_fields
 from enum import StrEnum
+from functools import lru_cache
 from hashlib import blake2b
 from typing import Any
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret, node_key
-from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, NOTHING, PREFIX_BYTES, CertifiedNode
+from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
 """characters of a setting's name."""
+HISTORY_LISTS = 16
+"""lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 
 
 class Action(StrEnum):
@@ -44,7 +48,7 @@ class Remove:
     node: NodeKey
     """The key under which replicas keep it."""
     serial: int
-    """The serial number of the certificate that it ends. All earlier certificates end, too."""
+    """In leaves and evictions, the serial number of the last certificate that ends. Otherwise a version."""
     at: int = 0
     """When it was signed, in seconds since 1970; 0 if that is not known, as in release 1."""
 
@@ -56,21 +60,6 @@ class Remove:
     def raw(self) -> bytes:
         return self.document.raw
 
-    @property
-    def order(self) -> tuple[int, int, bytes]:
-        """Of two leaves, or two documents of admins, under one key, the bigger one counts. It is the one for the later
-        certificate, then the later leave, then the one with the lower hash."""
-        return self.serial, 0, bytes(255 - octet for octet in self.hash)
-
-    def covers(self, serial: int, counter: int) -> bool:
-        """Whether this ends a record with the counter `counter` under the certificate with the serial number
-        `serial`."""
-        return serial <= self.serial
-
-    def ends_invite(self, invite: bytes | None) -> bool:
-        """Whether this ends memberships by this invite, whatever their serial numbers."""
-        return False
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Leave(Remove):
@@ -79,92 +68,108 @@ class Leave(Remove):
 
     @property
     def order(self) -> tuple[int, int, bytes]:
+        """Of two leaves of one node, the bigger one counts: that of the later certificate, then the later leave, then
+        the one with the lower hash."""
         return self.serial, self.counter, bytes(255 - octet for octet in self.hash)
 
     def covers(self, serial: int, counter: int) -> bool:
+        """Whether this ends a record with this counter, under the certificate with this serial number."""
         return serial < self.serial or (serial == self.serial and counter <= self.counter)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Eviction(Remove):
+class AdminDocument(Remove):
     by: bytes
     """Hash of the certificate of the admin that signed it."""
-    admitted: frozenset[bytes]
-    """The first 8 bytes of the keys of nodes that stay, although the evicted node had countersigned them."""
-    invite: bytes = b""
-    """Hash of the invite by which the node was a member; empty if there was none."""
-    closed: bool = False
-    """Whether `admitted` also lists all other nodes that may stay by that invite. Release 1 ignores this."""
-    evicted: NodeKey
-    """The node that it is about."""
-
-    @property
-    def lasts(self) -> bool:
-        """Whether it has a key of its own, so that no later eviction of the node replaces it."""
-        return self.evicted != self.node
+    subject: NodeKey
+    """The evicted node. In other documents than evictions, a key that no node should have."""
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        # Nothing else that an admin may sign under such a key can replace the document that belongs there.
-        owns_key = isinstance(self, AdminChange) or self.lasts
-        return self.serial + owns_key * (MAX_SERIAL + 1), 0, bytes(255 - octet for octet in self.hash)
+        """Of two documents under one key, the bigger one counts: the one for which the key was made, then the one with
+        the higher serial number, then the one with the lower hash."""
+        owns_key = isinstance(self, AdminChange) or self.subject != self.node
+        return owns_key, self.serial, bytes(255 - octet for octet in self.hash)
 
     def expected_key(self, signer: bytes) -> NodeKey:
         """The key under which it has to be kept. `signer` is the key of the admin that signed it."""
         return self.node
 
-    def shuts_out(self, certified: CertifiedNode) -> bool:
-        """Whether this ends the invite by which a node came in, and does not list the node as staying."""
-        return (
-            self.closed
-            and self.ends_invite(certified.invite)
-            and certified.node != self.evicted
-            and certified.node[:PREFIX_BYTES] not in self.admitted
-        )
-
-    def ends_invite(self, invite: bytes | None) -> bool:
-        # A node may have got several certificates at once.
-        return invite is not None and invite == self.invite
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LastingEviction(Eviction):
+class Revocation(AdminDocument):
+    """An eviction or an `InviteEnd`. Both end an invitation, and list the nodes that stay all the same."""
+
+    invite: bytes
+    """Hash of the invitation. Empty if an evicted node had joined without one."""
+    staying: frozenset[bytes]
+    """The first 8 bytes of the keys of the nodes that stay, although they joined with that invitation or were
+    admitted by the evicted node."""
+    closed: bool
+    """Whether all other users of the invitation are out. Release 1 ignores this."""
+
+    @property
+    def admitted(self) -> frozenset[bytes]:
+        return self.staying
+
     def expected_key(self, signer: bytes) -> NodeKey:
-        return lasting_eviction_key(self.evicted, self.invite, signer)
+        return self.node if self.subject == self.node else lasting_key(self.subject, self.invite, signer)
+
+    def keeps(self, node: NodeKey) -> bool:
+        return node[:PREFIX_BYTES] in self.staying
+
+    def shuts_out(self, certified: CertifiedNode) -> bool:
+        """Whether this ends the invitation with which another node joined, and does not let that node stay."""
+        is_other_user = certified.invite == self.invite and certified.node != self.subject
+        return self.closed and is_other_user and not self.keeps(certified.node)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class InviteEnd(LastingEviction):
-    """An admin has cancelled an invitation, or it has expired. `admitted` lists the nodes that have joined with it."""
+class NodeEviction(Revocation):
+    def ends(self, certified: CertifiedNode) -> bool:
+        """Whether this ends a certificate of the evicted node. The node may have made several with one invitation, so
+        all of these end, whatever their serial numbers."""
+        return certified.serial <= self.serial or certified.joined_with == self.invite
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SettingPart(LastingEviction):
-    """A setting for the whole mesh, or a part of a long one. `serial` is its version."""
+class LastingEviction(NodeEviction):
+    """There is room for one eviction under the key of a node. This copy has a key of its own."""
 
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InviteEnd(Revocation):
+    """An admin has cancelled an invitation, or it has expired."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SettingPart(AdminDocument):
     setting: str
     value: bytes = field(repr=False)
     part: int
     parts: int
 
+    def expected_key(self, signer: bytes) -> NodeKey:
+        return lasting_key(self.subject, b"", signer)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AdminChange(Eviction):
-    """`admitted` has the first 8 bytes of the hashes of documents by a removed admin that stay valid."""
-
+class AdminChange(AdminDocument):
     admin: bytes = field(repr=False)
     """The signed certificate of the admin that it is about."""
     appoints: bool
     """Whether it appoints the admin. Otherwise it removes the admin."""
+    still_valid: frozenset[bytes]
+    """The first 8 bytes of the hashes of the removed admin's documents that stay valid."""
     part: int
     parts: int
     """The number of this document, from 0 on, and how many documents the admin change has. They count only together."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Confirmation(Eviction):
-    """`admitted` lists members that an admin has confirmed."""
-
+class Confirmation(AdminDocument):
+    members: frozenset[bytes]
+    """The first 8 bytes of the keys of the confirmed members."""
     part: int
     """The number of this list, from 1 on."""
 
@@ -172,8 +177,17 @@ class Confirmation(Eviction):
         return confirmation_key(signer, self.part)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistoryList(AdminDocument):
+    entries: frozenset[bytes]
+    """Ids of entries of the history, 8 bytes each."""
+
+
+Eviction = AdminDocument
+
+
 def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:
-    """The first bytes of these keys, by which an eviction lists the nodes that stay."""
+    """The first bytes of these keys, by which documents list nodes."""
     return frozenset(node[:PREFIX_BYTES] for node in nodes)
 
 
@@ -190,97 +204,129 @@ def seal_evict(
     serial: int,
     admin: Document,
     seed: Secret,
-    admitted: frozenset[bytes],
+    staying: frozenset[bytes],
     reason: str,
     invite: bytes | None = None,
     closed: bool = False,
-    more: Mapping[str, object] = NOTHING,
+    at: int = 0,
 ) -> Document:
-    """`admitted` has the first 8 bytes of node keys, at most `MAX_ADMITTED`. `invite` is the hash of the node's own
-    invite.
+    """Sign a `NodeEviction`. `staying` has at most `MAX_ADMITTED` entries."""
+    fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
+    return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
 
-    If `closed` is set, no other nodes stay by that invite.
-    """
-    fields: dict[str, object] = {
-        **more,
-        "node": encode(node),
+
+def admin_fields(
+    key: NodeKey, serial: int, admin: Document, listed: Iterable[bytes] = (), reason: str = ""
+) -> dict[str, object]:
+    """The fields that all documents of admins have. `listed` is the list of each type, with entries of 8 bytes."""
+    return {
+        "node": encode(key),
         "serial": serial,
         "action": Action.EVICT.value,
         "by": encode(admin.hash),
-        "admitted": encode(b"".join(sorted(admitted))),
+        "admitted": encode(b"".join(sorted(listed))),
         "reason": reason,
     }
-    if invite is not None:
-        fields["invite"] = encode(invite)
-        if closed:
-            fields["closed"] = True
-    return seal(Kind.REMOVE, mesh, fields, seed)
 
 
-def read_remove(document: Document, fields: Fields | None = None) -> Leave | Eviction:
-    """Parse a remove. `fields` are those of the document, if they were parsed already. Raises `RemoteError`."""
+def invite_fields(invite: bytes | None, closed: bool) -> dict[str, object]:
+    """The fields of a `Revocation` that end an invitation."""
+    if not invite:
+        return {}
+    return {"invite": encode(invite), "closed": True} if closed else {"invite": encode(invite)}
+
+
+def read_remove(document: Document, fields: Fields | None = None) -> Leave | AdminDocument:
+    """Parse a remove. `fields` are those of the document, if they were parsed already. Raises `RemoteError`.
+
+    A `HistoryList` is returned as a `NodeEviction`, until `recognise_history_list` is given its signer.
+    """
     fields = fields or document.fields()
     try:
         action = Action(fields.text("action", 10))
     except ValueError as error:
         raise RemoteError("malformed", f"the removal cannot be read: {error}") from error
-    common: dict[str, Any] = {
+    if action is Action.LEAVE:
+        return Leave(**_common(document, fields), counter=fields.integer("counter", 1, MAX_COUNTER))
+    return _typed(read_as_eviction(document, fields), fields)
+
+
+def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEviction:
+    """Parse any document of an admin as a release does that does not know its type. Raises `RemoteError`."""
+    fields = fields or document.fields()
+    common, blob = _common(document, fields), fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
+    subject = fields.signer("evicted") if fields.some(["evicted"]) else common["node"]
+    return (NodeEviction if subject == common["node"] else LastingEviction)(
+        **common,
+        by=fields.digest("by"),
+        subject=subject,
+        invite=fields.optional_digest("invite"),
+        staying=frozenset(blob[at : at + PREFIX_BYTES] for at in range(0, len(blob), PREFIX_BYTES)),
+        closed=fields.flag("closed"),
+    )
+
+
+def recognise_history_list(found: AdminDocument, signer: bytes) -> AdminDocument:
+    """The document as a `HistoryList`, if it is one. No field says so: only its key does, which depends on the key of
+    the admin that signed it."""
+    if type(found) is NodeEviction and not found.invite and found.node in _history_list_keys(signer):
+        return HistoryList(**_base(found), entries=found.staying)
+    return found
+
+
+def _common(document: Document, fields: Fields) -> dict[str, Any]:
+    return {
         "document": document,
         "node": fields.signer("node"),
         "serial": fields.integer("serial", 0, MAX_SERIAL),
         "at": fields.integer("at", 0, MAX_TIME, 0),
     }
-    if action is Action.LEAVE:
-        return Leave(**common, counter=fields.integer("counter", 1, MAX_COUNTER))
-    return _read_eviction(common, fields)
 
 
-def _read_eviction(common: dict[str, Any], fields: Fields) -> Eviction:
-    blob = fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
-    invite, node = fields.optional_digest("invite"), common["node"]
-    evicted = fields.signer("evicted") if fields.some(["evicted"]) else node
-    common |= {
-        "by": fields.digest("by"),
-        "admitted": frozenset(blob[at : at + PREFIX_BYTES] for at in range(0, len(blob), PREFIX_BYTES)),
-        "invite": invite,
-        "closed": fields.flag("closed"),
-        "evicted": evicted,
-    }
+def _base(found: AdminDocument) -> dict[str, Any]:
+    return {each.name: getattr(found, each.name) for each in dataclass_fields(AdminDocument)}
+
+
+def _typed(found: NodeEviction, fields: Fields) -> AdminDocument:
+    """Give a document its type, by the fields that later releases have added."""
+    base, listed = _base(found), found.staying
     admin, appoints = fields.blob("admin", MAX_DOCUMENT), fields.flag("appoints")
     part, parts = fields.integer("part", 0, MAX_PARTS - 1, 0), fields.integer("parts", 1, MAX_PARTS, 1)
     confirms = fields.integer("confirms", 0, MAX_PARTS, 0)
     if admin:
-        return AdminChange(**common, admin=admin, appoints=appoints, part=part, parts=parts)
+        return AdminChange(**base, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
-        return Confirmation(**common, part=confirms)
-    if evicted == node:
-        return Eviction(**common)
+        return Confirmation(**base, members=listed, part=confirms)
+    if not isinstance(found, LastingEviction):
+        return found
+    if found.invite:
+        is_end = found.subject == cancellation_key(found.invite)
+        return InviteEnd(**base, invite=found.invite, staying=listed, closed=found.closed) if is_end else found
     try:
         setting, value = fields.text("setting", MAX_SETTING, ""), fields.blob("value", MAX_DOCUMENT)
     except RemoteError:
         # Release 2 does not know these fields and accepts the document. Members must agree.
-        setting, value = "", b""
-    if setting and evicted == setting_key(setting, common["serial"], part):
-        return SettingPart(**common, setting=setting, value=value, part=part, parts=parts)
-    return InviteEnd(**common) if invite and evicted == cancellation_key(invite) else LastingEviction(**common)
+        return found
+    is_setting = setting and found.subject == setting_key(setting, found.serial, part)
+    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts) if is_setting else found
 
 
-# Keys of nodes that do not exist. Release 1 accepts them. Anybody can compute their secret keys, which are of no use.
+# Keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as evicted.
 
 
-def lasting_eviction_key(node: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """The key under which an admin keeps a lasting eviction. `invite` is the hash of the one by which the node had come
-    in, or empty."""
-    return _key("smeg-evict", node + by + invite)
+def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
+    """The key under which an admin keeps a document that no other admin can replace. `invite` is the hash of the
+    invitation that it ends, or empty."""
+    return _key("smeg-evict", subject + by + invite)
 
 
 def cancellation_key(invite: bytes) -> NodeKey:
-    """The node that the end of an invitation evicts."""
+    """The subject of an `InviteEnd`."""
     return _key("smeg-cancel", invite)
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The node that a part of a setting evicts. Each version leaves the parts of the one before in place."""
+    """The subject of a `SettingPart`. Each version leaves the parts of the one before in place."""
     return _key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
@@ -292,6 +338,11 @@ def confirmation_key(by: bytes, part: int) -> NodeKey:
 def history_list_key(by: bytes, part: int) -> NodeKey:
     """The key under which an admin keeps a list of entries of the history."""
     return _key("smeg-history", by + bytes([part]))
+
+
+@lru_cache(maxsize=64)
+def _history_list_keys(by: bytes) -> frozenset[NodeKey]:
+    return frozenset(history_list_key(by, part) for part in range(1, HISTORY_LISTS + 1))
 
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:

@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret, node_key
 from smeg.documents.records import MAX_PARTS
-from smeg.documents.removes import Eviction, SettingPart, lasting_eviction_key, seal_evict, setting_key
-from smeg.documents.signing import Document, encode
+from smeg.documents.removes import AdminDocument, SettingPart, admin_fields, lasting_key, setting_key
+from smeg.documents.signing import Document, Kind, encode, seal
 
 PART = 5400
 """bytes of a value that fit into one document."""
@@ -39,25 +39,21 @@ class Setting:
 def seal_setting(
     mesh: str, name: str, version: int, value: bytes, by: Document, seed: Secret, at: int
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `LONGEST` bytes.
-
-    Each part has the format of an eviction of a node that does not exist. So older releases store it and pass it on.
-    """
+    """Sign a version of a setting. The value has at most `LONGEST` bytes."""
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):
-        about = setting_key(name, version, part)
-        more = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
-        key = lasting_eviction_key(about, b"", node_key(seed))
-        more["evicted"] = encode(about)
-        documents.append(seal_evict(mesh, key, version, by, seed, frozenset(), "", more=more))
+        subject = setting_key(name, version, part)
+        fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
+        fields |= {"evicted": encode(subject), **admin_fields(lasting_key(subject, b"", node_key(seed)), version, by)}
+        documents.append(seal(Kind.REMOVE, mesh, fields, seed))
     return documents
 
 
-def versions(evicts: Iterable[Eviction]) -> dict[str, list[Setting]]:
+def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
     """The versions of each setting that are complete, the newest first."""
     signed: defaultdict[tuple[str, int, bytes, int, int], list[SettingPart]] = defaultdict(list)
-    for part in evicts:
+    for part in documents:
         if isinstance(part, SettingPart):
             signed[part.setting, part.serial, part.by, part.at, part.parts].append(part)
     found: defaultdict[str, list[Setting]] = defaultdict(list)
@@ -71,6 +67,6 @@ def versions(evicts: Iterable[Eviction]) -> dict[str, list[Setting]]:
     return dict(found)
 
 
-def newest(evicts: Iterable[Eviction]) -> dict[str, Setting]:
+def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
     """The version of each setting that counts."""
-    return {name: found[0] for name, found in versions(evicts).items()}
+    return {name: found[0] for name, found in versions(documents).items()}

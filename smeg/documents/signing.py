@@ -34,8 +34,7 @@ from smeg.errors import RemoteError
 MAX_DOCUMENT = 8192
 """bytes, signature included."""
 MAX_REMOVE = 49152
-"""bytes of a remove. It may be larger than other documents, because an evict lists nodes that the evicted peer had let
-in."""
+"""bytes of a remove. It may be larger than other documents, because an eviction lists the nodes that stay."""
 HASH_BYTES = 32
 MAX_PREFIXES = 64
 

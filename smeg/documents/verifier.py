@@ -3,9 +3,6 @@
 A verification takes 0.06 ms, and a look-up next to nothing. `chain` and `replica` keep the documents that count. The
 verifier only remembers documents that may come again soon, so a daemon needs little room for it. In a simulation all
 nodes share one verifier that holds everything. Forgetting a result only costs time.
-
-It does not make a large join faster if other threads verify ahead. Between two signatures each thread needs Python's
-lock, and the rest of the daemon waits for it.
 """
 
 from __future__ import annotations
@@ -15,11 +12,11 @@ from collections import OrderedDict
 from smeg.documents.annexes import Annex, read_annex
 from smeg.documents.certificates import Certificate, read_certificate
 from smeg.documents.records import Record, read_record
-from smeg.documents.removes import Eviction, Leave, read_remove
+from smeg.documents.removes import AdminDocument, Leave, read_remove
 from smeg.documents.signing import Document, Fields, Kind, document_hash, parse
 from smeg.errors import RemoteError
 
-Statement = Certificate | Record | Leave | Eviction | Annex
+Statement = Certificate | Record | Leave | AdminDocument | Annex
 """The contents of a document, in the class for its kind."""
 
 

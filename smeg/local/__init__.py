@@ -7,13 +7,13 @@ table of commands.
 | leave | `leaving` |
 | be a peer or a client | `own_role`, `reachability`, `dial_backs`; a client's relay: `relay` |
 | get a new certificate, or a new key | `own_certificate`, `rekeying`; the admin's side: `renewing` |
-| describe this node | `profile_commands`, `advertisements`, `presence_reports`, `discovery` |
-| serve devices without a daemon | `static_client_host`, `static_clients` |
+| describe this node | `profile_commands`, `presence_reports`, `discovery` |
+| serve static clients | `static_client_host` |
 | notice an end, or a copy of the state | `membership_alarms`, `restored`, `second_daemon` |
-| as an admin, decide who is in | `invitations`, `evicting`, `confirming`, `granting`, `tagging` |
-| as an admin, run the mesh | `admins`, `root_key`, `mesh_rules`, `ipv4_setting`, `history_lists` |
+| as an admin, decide who is in | `invitations`, `evicting`, `confirming`, `granting` |
+| as an admin, run the mesh | `admins`, `mesh_rules`, `ipv4_setting`, `history_lists` |
 
-These files are shared: `progress` has the states, `directory` the other members, `authority` an admin's keys, and
-`settings` the configuration. `record` and `annexes` write this node's documents, and `publishing` decides when.
-`saving` has them on disk before they are sent, and `remembered` reads them after a start.
+All of them work with the `context`: `progress` has the states, `directory` the other members, `authority` an admin's
+keys, and `settings` the configuration. `record` and `annexes` write this node's documents, and `publishing` decides
+when. `saving` has them on disk before they are sent, and `remembered` reads them after a start.
 """

@@ -1,20 +1,36 @@
-"""This node's own annexes in one mesh: which of them have to be written again when their contents change.
+"""This node's own annexes in one mesh: what they should contain, which of them have to be written again, and when.
 
 They share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
 these, the record's floor is raised above all annexes, and those that still have contents are written again above it.
-This file neither sends nor saves.
+
+Publications are a short time apart. After a start the node waits longer: it does not know at once everything that it
+can advertise, and would withdraw the rest. Nothing is written before the first `AdvertisementsChanged`. This file
+neither sends nor saves.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex, seal_annex
-from smeg.documents.keys import Secret
+from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
+from smeg.model import ipv4, shares
+from smeg.model.device_evictions import LABEL as EVICTED
+from smeg.routing.advertisement_budget import choose
+from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
+from smeg.routing.received_advertisements import AFTER_START
 
+APART = 0.1
+"""seconds between two publications."""
+AFTER_CONFLICT = 1.0
+"""seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
+a copy of the state, and the two must not race each other."""
+TOO_MANY = "too-many-offers"
 MAX_WITHDRAWN = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
 MOST = MAX_ANNEXES - MAX_WITHDRAWN
@@ -22,7 +38,100 @@ MOST = MAX_ANNEXES - MAX_WITHDRAWN
 
 
 class OwnAnnexes:
-    """`record` provides the counter and the floor. `known` are the annexes on disk."""
+    """`identity` is the secret key of `node`, which is this node."""
+
+    def __init__(self, mesh: str, node: NodeKey, identity: Secret) -> None:
+        self._mesh = mesh
+        self._node = node
+        self._identity = identity
+        self._writer: AnnexWriter | None = None
+        self._bodies: dict[str, bytes] = {}
+        """By label, the bodies that were `set`."""
+        self._advertised: m.AdvertisementsChanged | None = None
+        self._replicated: Mapping[str, Annex] = {}
+        """This node's annexes in the replica, which the other members know, too."""
+        self._dirty = False
+        """Whether anything has changed since the last `revise`."""
+        self._publish_at = 0.0
+        self._left_out = 0
+        """How many advertisements there was no room for."""
+        self._left_out_reported = False
+
+    def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
+        """Start publishing after this node was admitted."""
+        self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
+        self._writer.merge_known(self._replicated.values())
+        self._keep_evictions(self._writer)
+        self._publish_at = now if self._writer.empty else now + AFTER_START
+
+    def update(self, message: m.AdvertisementsChanged | m.AnnexesChanged, now: float) -> bool:
+        """Return whether other members know newer annexes of this node than it does itself."""
+        if isinstance(message, m.AdvertisementsChanged):
+            self._advertised, self._dirty = message, True
+            return False
+        before, self._replicated = self._replicated, message.annexes.get(self._node, {})
+        if (
+            self._replicated is before
+            or self._writer is None
+            or not self._writer.merge_known(self._replicated.values())
+        ):
+            return False
+        self._dirty = True
+        self._publish_at = max(self._publish_at, now + AFTER_CONFLICT)
+        self._keep_evictions(self._writer)
+        return True
+
+    def _keep_evictions(self, writer: AnnexWriter) -> None:
+        """The static clients that this node has evicted are stored nowhere but in their annex."""
+        self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
+
+    def body(self, label: str) -> bytes:
+        return self._bodies.get(label, b"")
+
+    def set(self, label: str, body: bytes) -> None:
+        """Publish this body under a label. An empty one withdraws the annex."""
+        self._dirty |= body != self.body(label)
+        self._bodies[label] = body
+
+    def due(self) -> float | None:
+        """When to call `revise`. None if nothing has changed."""
+        return self._publish_at if self._dirty and self._advertised is not None and self._writer is not None else None
+
+    def revise(self, now: float) -> tuple[bytes, ...]:
+        """The annexes to publish now. Empty before `due`."""
+        at, advertised = self.due(), self._advertised
+        if at is None or now < at:
+            return ()
+        assert self._writer is not None and advertised is not None
+        self._dirty = False
+        bodies = {label: body for label, body in self._bodies.items() if body}
+        if advertised.number:
+            bodies[ipv4.LABEL] = ipv4.body(advertised.number)
+        if advertised.shares or advertised.ipv4_for_all:
+            bodies[shares.LABEL] = shares.body(advertised.shares)
+        chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MOST - len(bodies))
+        self._left_out = chosen.left_out
+        bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
+        documents = self._writer.set_wanted(bodies)
+        if documents:
+            self._publish_at = now + APART
+        return documents
+
+    def alarms(self) -> list[Message]:
+        """Report advertisements and annexes that could not be published, each once."""
+        if self._writer is None:
+            return []
+        problems, self._writer.problems = self._writer.problems, []
+        was_reported, self._left_out_reported = self._left_out_reported, self._left_out > 0
+        if self._left_out and not was_reported:
+            message = f"this node has too many routes to advertise into the mesh: {self._left_out} are left out"
+            problems.append(Problem(TOO_MANY, message, "choose which to leave out with importRoutes or exportRoutes"))
+        out: list[Message] = [m.Alarm(self._mesh, problem) for problem in problems]
+        return [*out, m.AlarmOver(self._mesh, TOO_MANY)] if was_reported and not self._left_out else out
+
+
+class AnnexWriter:
+    """Signs the annexes that differ. `record` provides the counter and the floor. `known` are the annexes on disk."""
 
     def __init__(self, mesh: str, identity: Secret, record: OwnRecordWriter, known: Iterable[Annex] = ()) -> None:
         self._mesh = mesh

@@ -14,9 +14,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import part_of, seal_confirmation
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
-from smeg.documents.removes import confirmation_key
+from smeg.documents.removes import Confirmation, confirmation_key
 from smeg.errors import Problem
-from smeg.local.admins import Admins
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.membership.roster import Verdict
@@ -28,10 +27,9 @@ between two regular checks."""
 
 
 class Confirming:
-    def __init__(self, directory: MemberDirectory, authority: Authority, admins: Admins) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
         self._directory = directory
         self._authority = authority
-        self._admins = admins
         self._invited_at_last_check: set[NodeKey] = set()
         self._check_at = 0.0
         self._reported: frozenset[NodeKey] = frozenset()
@@ -39,13 +37,14 @@ class Confirming:
         self._just_quarantined: set[NodeKey] = set()
         """Nodes that have gone from member to quarantine since the last `confirm`."""
 
-    def members_changed(self, message: m.MembersChanged) -> None:
-        self._just_quarantined |= {node for node, why in message.gone if why == Verdict.QUARANTINED.value}
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged):
+            self._just_quarantined |= {node for node, why in message.gone if why == Verdict.QUARANTINED.value}
 
     def alarms(self) -> list[Message]:
         """On an admin: report which nodes are in quarantine, and what to do about it."""
         before, self._reported = self._reported, frozenset(self._directory.quarantined)
-        if before == self._reported or self._directory.own not in self._admins.holders():
+        if before == self._reported or self._directory.own not in self._directory.admin_nodes():
             return []
         if not self._reported:
             return [m.AlarmOver(self._authority.mesh, ALARM)]
@@ -61,10 +60,10 @@ class Confirming:
         """The documents that confirm members that have just been quarantined. The `regular_check` also confirms members
         that were there at the check before."""
         due, self._just_quarantined = self._just_quarantined, set()
-        if not (due or regular_check) or not self._directory.admins or self._admins.first_up() != self._directory.own:
+        if not (due or regular_check) or self._directory.first_admin_up() != self._directory.own:
             return []
         if regular_check and now >= self._check_at:
-            invited = {member.key for member in self._directory.members() if member.certified.invite is not None}
+            invited = {key for key, member in self._directory.members.items() if member.certified.invite is not None}
             due |= invited & self._invited_at_last_check
             self._invited_at_last_check, self._check_at = invited, now + CONFIRM_AFTER
         if not self._authority.is_admin():
@@ -77,8 +76,8 @@ class Confirming:
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
         """The documents of a new list that includes these nodes. Empty if the current list has all of them."""
         admin, seed = self._authority.admin()
-        known = self._directory.evicts.get(confirmation_key(admin.key, part))
-        before = known.admitted if known is not None else frozenset()
+        known = self._directory.admin_documents.get(confirmation_key(admin.key, part))
+        before = known.members if isinstance(known, Confirmation) else frozenset()
         if all(node[:PREFIX_BYTES] in before for node in nodes):
             return ()
         # Nodes that have left or were removed since then do not need to be confirmed.

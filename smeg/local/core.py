@@ -18,16 +18,17 @@ from smeg.documents.keys import Entropy, node_key
 from smeg.documents.tokens import Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.admins import Admins
+from smeg.local.admins import renew_admins
 from smeg.local.authority import Authority
 from smeg.local.confirming import Confirming
 from smeg.local.contacts import Introduction, StoredContacts
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.history_lists import HistoryLists
-from smeg.local.invitations import Invitations
+from smeg.local.invitations import TokenExpiry
 from smeg.local.joining import Joining, JoinKeys, Stage
 from smeg.local.leaving import Leaving
-from smeg.local.membership_alarms import WARNING, OwnStanding
+from smeg.local.membership_alarms import WARNING, MembershipAlarms
 from smeg.local.mesh_rules import MeshRules
 from smeg.local.own_certificate import OwnCertificate
 from smeg.local.own_role import OwnRole
@@ -36,6 +37,7 @@ from smeg.local.progress import Progress, State
 from smeg.local.publishing import Publishing
 from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import about, remember
+from smeg.local.renewing import LABEL as RENEWED
 from smeg.local.renewing import Renewing
 from smeg.local.requests import command_handlers
 from smeg.local.restored import Restored
@@ -72,9 +74,6 @@ class Mesh:
         stored = replace(stored, documents=about(node, stored.documents))
         self._mesh = stored.id
         self._origin = origin
-        self._keys = keys
-        self._verifier = verifier
-        self._random = random
         self._wall = wall
         self._token = token
         self._first_record_is_new = False
@@ -87,42 +86,39 @@ class Mesh:
         saving = self._saving = Saving(stored)
         directory = self._directory = MemberDirectory(node, stored.name)
         publishing = self._publishing = Publishing(node, keys, settings, progress, saving)
-        authority = self._authority = Authority(stored, verifier, entropy, wall, keys.identity)
+        authority = Authority(stored, verifier, entropy, wall, keys.identity)
+        context = self._context = MeshContext(
+            stored.id, keys, progress, directory, authority, publishing, saving, verifier, random, entropy, wall
+        )
 
         # The work of an admin.
-        admins = self._admins = Admins(directory, authority)
-        self._renewing = Renewing(directory, authority, admins)
-        self._confirming = Confirming(directory, authority, admins)
+        self._renewing = Renewing(directory, authority)
+        self._confirming = Confirming(directory, authority)
         self._history_lists = HistoryLists(directory, authority)
-        self._invitations = Invitations(keys.curve, directory, authority, publishing, saving)
-        self._rules = MeshRules(directory, authority, wall)
+        self._token_expiry = TokenExpiry(context)
+        self._rules = MeshRules(context)
 
         # The work of every member.
-        self._standing = OwnStanding(stored.id, stored.name)
+        self._alarms = MembershipAlarms(stored.id, stored.name)
         self._introduction = Introduction(node)
         self._contacts = StoredContacts(directory, saving)
-        self._restored = Restored(node, keys.identity, progress, publishing, saving)
+        self._restored = Restored(context)
         self._presence = PresenceReporter(directory, wall)
-        self._static_clients = StaticClientHost(authority, publishing, saving)
-        self._rekeying = Rekeying(keys.curve, directory, self._renewing, publishing, saving, entropy, wall)
-        self._certificate = OwnCertificate(directory, publishing, saving, verifier, self._rekeying)
-        self._role = OwnRole(stored.id, node, progress, publishing, random, entropy)
-        self._leaving = Leaving(directory, progress, publishing, saving, random, wall)
+        self._static_clients = StaticClientHost(context)
+        self._rekeying = Rekeying(context)
+        self._certificate = OwnCertificate(context, self._rekeying)
+        self._role = OwnRole(context)
+        self._leaving = Leaving(context)
 
         self._handlers = command_handlers(
-            admins=admins,
-            authority=authority,
+            context,
+            alarms=self._alarms,
             contacts=self._contacts,
-            directory=directory,
-            invitations=self._invitations,
-            leaving=self._leaving,
-            publishing=publishing,
+            leave=self._leaving,
             rekeying=self._rekeying,
             renewing=self._renewing,
             role=self._role,
             rules=self._rules,
-            saving=saving,
-            standing=self._standing,
             static_clients=self._static_clients,
         )
 
@@ -183,54 +179,26 @@ class Mesh:
     # Messages.
 
     def _update(self, message: Message, now: float) -> None:
-        """Pass a snapshot from another actor on to the parts that need it."""
-        match message:
-            case m.AuthorityChanged():
-                self._directory.update(message)
-                self._authority.set_admins(message.admins)
-                self._invitations.check_expiry_soon(now)
-            case m.DateChanged():
-                self._presence.date_changed(now)
-                self._renewing.date_changed(now)
-                self._invitations.check_expiry_soon(now)
-            case m.AnnexesChanged():
-                self._certificate.update(message, now)
-                self._renewing.update(message)
-                self._static_clients.update(message)
-                self._restored.update(message, now)
-                self._publishing.update(message, now)
-            case m.AdvertisementsChanged():
-                self._static_clients.update(message)
-                self._publishing.update(message, now)
-            case m.LivenessChanged():
-                self._directory.update(message)
-                self._role.update(message, now)
-                self._publishing.update(message, now)
-            case m.LinesMeasured():
-                self._role.update(message, now)
-            case m.SelfConfigured() | m.PortsOpened():
-                self._role.update(message, now)
-                self._publishing.update(message, now)
-            case m.RoutesChanged() | m.PathsChanged() | m.TunnelsSeen() | m.RulesEnforced():
-                self._publishing.update(message, now)
+        """Pass a snapshot from another actor on to the parts. Each one takes what it needs."""
+        self._directory.update(message)
+        if isinstance(message, m.AuthorityChanged):
+            self._context.authority.set_admins(message.admins)
+        of_an_admin = self._renewing, self._confirming, self._token_expiry
+        of_a_member = self._certificate, self._presence, self._role, self._static_clients, self._restored
+        for part in (*of_an_admin, *of_a_member, self._publishing):
+            part.update(message, now)
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
-        self._directory.update(message)
-        self._renewing.members_changed(now)
-        self._confirming.members_changed(message)
-        self._role.update(message, now)
-        self._static_clients.update(message)
-        self._restored.update(message, now)
-        self._publishing.update(message, now)
-        self._standing.set_verdict(message.own_verdict)
-        if self._standing.removed and self._progress.is_member:
-            return self._end(self._standing.why_removed())
+        self._update(message, now)
+        self._alarms.set_verdict(message.own_verdict)
+        if self._alarms.removed and self._progress.is_member:
+            return self._end(self._alarms.why_removed())
         if not self._directory.is_alone():
             self._introduction.members_changed(message.members, self._saving.stored.contacts)
             if self._progress.state is State.SETTLING and not self._publishing.paused:
                 self._progress.settled_at = now
         self._contacts.members_changed(now)
-        return self._standing.alarms()
+        return self._alarms.alarms()
 
     def _request(self, request: m.Request, now: float) -> list[Message]:
         try:
@@ -255,10 +223,10 @@ class Mesh:
         out = self._advance(schedule)
         changes = self._renew_and_sign(schedule) if progress.active else []
         changes += self._publishing.save_annexes(schedule)
-        out += [*self._publishing.alarms(schedule), *changes, *self._role.decide()]
-        if progress.active and not changes:
-            out += self._static_clients.drop_evicted(schedule.now)
+        out += [*self._publishing.alarms(schedule), *changes]
         if progress.active:
+            out += self._role.decide()
+            out += self._static_clients.drop_evicted(schedule.now) if not changes else []
             self._presence.poll(self._publishing.writer, schedule)
         # The record is saved after the annexes, because its floor voids those that they replace.
         out += self._publishing.save_record(schedule)
@@ -283,20 +251,20 @@ class Mesh:
         # The regular check of certificates is the timer for most of the other work here, too.
         checked = self._renewing.check(schedule)
         if checked:
-            self._publishing.advertisements.renew(self._renewing.annex_body())
+            self._publishing.annexes.set(RENEWED, self._renewing.annex_body())
         out = self._certificate.adopt_newer(schedule)
         own, wall = self._publishing.writer.certified, self._wall()
         ends_soon = own.expires - wall < WARNING
         # The warning is over as soon as an admin has renewed the certificate.
-        if checked or (self._standing.warned and not ends_soon):
+        if checked or (self._alarms.warned and not ends_soon):
             outdated = self._directory.outdated() if ends_soon else ()
-            out += self._standing.warn(own.expires, self._directory.is_time_limited(own), outdated, wall)
-        signed = self._admins.renew_certificates() if checked else []
+            out += self._alarms.warn(own.expires, self._directory.is_time_limited(own), outdated, wall)
+        signed = renew_admins(self._context) if checked else []
         signed += self._confirming.confirm(now, regular_check=checked)
         if checked and self._history_lists.is_due(now):
             out.append(m.HistoryAsked(self._mesh))
         out += self._confirming.alarms()
-        signed += [*self._invitations.end_expired(schedule), *self._rules.act(schedule)]
+        signed += [*self._token_expiry.end_expired(schedule), *self._rules.act(schedule)]
         return out + self._publish_as_admin(signed, now)
 
     def _publish_as_admin(self, signed: list[tuple[bytes, ...]], now: float) -> list[Message]:
@@ -318,9 +286,9 @@ class Mesh:
 
     def _resume(self, now: float) -> list[Message]:
         """Continue with the certificates that this node has: it has created the mesh, or was a member before."""
-        known = remember(self._saving.stored, self._node, self._verifier)
-        self._standing.left = known.left
-        self._publishing.resume(known, self._random if self._origin is Origin.RESUMED else None, now)
+        known = remember(self._saving.stored, self._node, self._context.verifier)
+        self._alarms.left = known.left
+        self._publishing.resume(known, self._context.random if self._origin is Origin.RESUMED else None, now)
         self._presence.begin(self._publishing.writer, known.record, now)
         self._renewing.resume(known.annexes)
         # Usually there are no records to wait for: a node that creates a mesh is alone, and a node that resumes has the
@@ -329,11 +297,11 @@ class Mesh:
 
     def _begin_joining(self, token: Token, now: float) -> None:
         self._progress.enter(State.JOINING)
-        keys = JoinKeys(self._node, self._saving.stored.wireguard, self._keys.curve)
+        keys = JoinKeys(self._node, self._saving.stored.wireguard, self._context.keys.curve)
         grant = self._publishing.settings.ask_for(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
         wall = plausible_time(self._wall(), token.invite.serial, token.invite.deadline)
-        self._joining = Joining(token, keys, grant, self._verifier, now, wall)
+        self._joining = Joining(token, keys, grant, self._context.verifier, now, wall)
         for link in self._early_links:
             self._joining.link_changed(link, now)
 
@@ -380,13 +348,13 @@ class Mesh:
                 # There has never been another member.
                 self._progress.settled_at = now
         out: list[Message] = [m.Countersign(self._mesh, self._publishing.record.credential)]
-        if self._standing.removed and self._origin is Origin.RESUMED:
-            out += self._end(self._standing.why_removed())
+        if self._alarms.removed and self._origin is Origin.RESUMED:
+            out += self._end(self._alarms.why_removed())
         return out
 
     def _activate(self, now: float) -> list[Message]:
         self._progress.enter(State.ACTIVE)
-        restored = self._restored.finish(self._random, now)
+        restored = self._restored.finish(now)
         stored = self._saving.stored
         started = m.MeshStarted(self._mesh, stored.name, str(self._publishing.address), stored.interface)
         self._rekeying.publish_request()

@@ -1,22 +1,25 @@
 """The directory of a mesh: its members, admins and invitations, and which members are up.
 
-Everything comes from the latest `MembersChanged`, `AuthorityChanged` and `LivenessChanged`. This file only looks things
-up. It does not decide who is a member, or alive.
+Everything comes from the latest `MembersChanged`, `AuthorityChanged`, `AnnexesChanged` and `LivenessChanged`. This file
+only looks things up. It does not decide who is a member, or alive.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from itertools import islice
 from random import Random
+from typing import TypeVar
 
 from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import CertifiedNode, Member, Record
-from smeg.documents.removes import Eviction
+from smeg.documents.records import CertifiedNode, Member
+from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import Setting, newest
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
@@ -24,6 +27,8 @@ from smeg.local.authority import find_member
 from smeg.membership.presence import is_time_limited
 from smeg.model.gone import Gone
 from smeg.model.members import Members
+
+D = TypeVar("D", bound=AdminDocument)
 
 
 class MemberDirectory:
@@ -33,30 +38,39 @@ class MemberDirectory:
         self.own = own
         self.mesh_name = mesh_name
         self._gone = Gone()
-        self._members = Members()
+        self.members = Members()
+        """Without the nodes in quarantine."""
         self._silent: frozenset[NodeKey] = frozenset()
         self._dead: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
-        self.evicts: Mapping[NodeKey, Eviction] = {}
+        """The one that has been an admin for longest comes first."""
+        self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
+        self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._credentials: Mapping[bytes, CertifiedNode] = {}
 
-    def update(self, message: m.MembersChanged | m.AuthorityChanged | m.LivenessChanged) -> None:
+    def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
-                self._gone.see(self._members, message.gone)
-                self._members, self.quarantined = message.members, message.quarantined
+                self._gone.see(self.members, message.gone)
+                self.members, self.quarantined = message.members, message.quarantined
             case m.AuthorityChanged():
-                self.issuers, self.admins, self.evicts = message.issuers, message.admins, message.evicts
-                self._credentials = message.credentials
+                self.issuers, self.admins = message.issuers, message.admins
+                self.admin_documents, self._credentials = message.admin_documents, message.credentials
+            case m.AnnexesChanged():
+                self.annexes = message.annexes
             case m.LivenessChanged():
                 self._silent, self._dead = message.silent, message.pruned
 
+    def documents(self, kind: type[D]) -> list[D]:
+        """The documents of one type that admins have signed."""
+        return [each for each in self.admin_documents.values() if isinstance(each, kind)]
+
     def settings(self) -> dict[str, Setting]:
         """The settings that admins have signed for the whole mesh."""
-        return newest(self.evicts.values())
+        return newest(self.admin_documents.values())
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
         """For each invitation, all nodes that have ever joined with it, whether they are still in the mesh or not."""
@@ -68,10 +82,10 @@ class MemberDirectory:
 
     def is_alone(self) -> bool:
         """Whether no other member is known."""
-        return all(key == self.own for key in self._members)
+        return all(key == self.own for key in self.members)
 
     def is_any_other_up(self) -> bool:
-        return any(key != self.own and self.is_up(key) for key in self._members)
+        return any(key != self.own and self.is_up(key) for key in self.members)
 
     def contacts(self, limit: int, code_endpoints: Mapping[bytes, Endpoint] | None = None) -> tuple[Contact, ...]:
         """The contacts of the first peers, at most `limit`.
@@ -82,17 +96,17 @@ class MemberDirectory:
         """
         first = []
         for curve, endpoint in (code_endpoints or {}).items():
-            holder = self._members.holder(curve)
+            holder = self.members.holder(curve)
             if holder is None:
                 continue
-            published = self._members[holder].record.gossip
+            published = self.members[holder].record.gossip
             if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
                 first.append(Contact(curve, published, endpoint))
         known = {contact.curve for contact in first}
         # This is called after every change of a member. So of thousands only the first few are examined.
         peers = (
             Contact(member.certified.curve, member.record.gossip)
-            for key, member in self._members.items()
+            for key, member in self.members.items()
             if key != self.own and member.role is Role.PEER and member.record.gossip
             if member.certified.curve not in known
         )
@@ -100,7 +114,7 @@ class MemberDirectory:
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
         """Random peers that are not thought dead, at most `limit`."""
-        living = [key for key in self._members.rings.peers if key != self.own and key not in self._silent]
+        living = [key for key in self.members.rings.peers if key != self.own and key not in self._silent]
         return tuple(random.sample(living, min(limit, len(living))))
 
     def find_other(self, text: str) -> Member:
@@ -118,20 +132,9 @@ class MemberDirectory:
         except LocalError as error:
             raise self._gone.explain(text, self.mesh_name) or error from None
 
-    def members(self) -> Iterable[Member]:
-        """All members, without the nodes in quarantine."""
-        return self._members.values()
-
-    def sorted_keys(self) -> tuple[NodeKey, ...]:
-        return self._members.ranks.keys
-
-    def record(self, node: NodeKey) -> Record:
-        """The newest record of a member."""
-        return self._members[node].record
-
     def outdated(self) -> list[str]:
         """The names of members that run releases 1 and 2, to which a membership ends with its certificate."""
-        return [member.record.name for member in self._members.values() if not member.record.presence_report]
+        return [member.record.name for member in self.members.values() if not member.record.presence_report]
 
     def is_time_limited(self, certified: CertifiedNode) -> bool:
         """Whether a membership is meant to end with its certificate."""
@@ -147,4 +150,43 @@ class MemberDirectory:
 
     def everybody(self) -> dict[NodeKey, Member]:
         """All members, and the nodes in quarantine."""
-        return {**self._members, **self.quarantined}
+        return {**self.members, **self.quarantined}
+
+    # The nodes of admins.
+
+    def certificates_of(self, admin: AdminCertificate) -> frozenset[bytes]:
+        """The hashes of all certificates that this admin's key ever had."""
+        issuers = self.issuers.items()
+        return frozenset(key for key, each in issuers if isinstance(each, AdminCertificate) and each.key == admin.key)
+
+    def holder(self, admin: AdminCertificate) -> Member | None:
+        """The member that holds the key of this admin; None if no member does.
+
+        The key of the first admin is not the identity key of its node. That node is recognised by its certificate: it
+        has no countersignature, and its serial is that of the admin certificate, even after it was renewed.
+        """
+        everybody = self.everybody()
+        if admin.key in everybody:
+            return everybody[admin.key]
+        found = [
+            member
+            for member in everybody.values()
+            if member.certified.countersigner is None and member.certified.serial == admin.serial
+        ]
+        # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
+        # precedence.
+        found = [member for member in found if member.certified.admin in self.certificates_of(admin)] or found
+        return found[0] if len(found) == 1 else None
+
+    def admin_nodes(self) -> list[NodeKey]:
+        """The nodes that are admins. The one that has been an admin for longest comes first."""
+        return list(dict.fromkeys(holder.key for holder in map(self.holder, self.admins) if holder is not None))
+
+    def first_admin_up(self) -> NodeKey | None:
+        """The first of `admin_nodes` whose daemon is up. It does the work that only one admin has to do."""
+        return next(filter(self.is_up, self.admin_nodes()), None)
+
+    def founder(self) -> NodeKey | None:
+        """The node that created the mesh, if it is still an admin and a member."""
+        holders = ((admin, self.holder(admin)) for admin in self.admins)
+        return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)

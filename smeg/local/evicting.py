@@ -3,7 +3,9 @@
 The members that the evicted node had admitted stay, unless they joined with the same invitation as that node, or are in
 quarantine: such a member may be the evicted node itself under another name. An admin may also evict all of them.
 
-`smeg.membership.roster` applies the documents on every node.
+The documents are saved, and then go to the Membership actor in a `Publish`. From there they take the same path as on
+every other node: `smeg/membership/core.py` takes them in and passes them on, `smeg/membership/roster.py` drops the
+member, and `MembersChanged` makes `actors/device.py` remove its tunnel.
 """
 
 from __future__ import annotations
@@ -17,125 +19,105 @@ from smeg.documents.addresses import ids_beginning, node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
-from smeg.documents.removes import Eviction, key_prefixes, read_remove, seal_evict
+from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
-from smeg.local.admins import Admins, Signed
-from smeg.local.authority import Authority
+from smeg.local.admins import remove_if_admin
+from smeg.local.context import MeshContext, Signed
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Saving
-from smeg.local.static_client_host import StaticClientHost
+from smeg.local.static_client_host import evict_static_client, find_static_client
 
 MAX_REASON = 200
 """bytes."""
 
 
-class Evicting:
-    def __init__(
-        self,
-        directory: MemberDirectory,
-        authority: Authority,
-        admins: Admins,
-        static_clients: StaticClientHost,
-        saving: Saving,
-    ) -> None:
-        self._directory = directory
-        self._authority = authority
-        self._admins = admins
-        self._static_clients = static_clients
-        self._saving = saving
+def evict(context: MeshContext, request: m.Request, now: float) -> list[Message]:
+    """Evict a node or a static client."""
+    name, reason = (str(request.arguments.get(argument, "")) for argument in ("node", "reason"))
+    if (client := find_static_client(context.directory, context.mesh, name, context.wall())) is not None:
+        return evict_static_client(context, client, request, now)
+    documents, answer = _evict_node(context, name, reason, request.arguments.get("with_guests") is True)
+    return context.saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
 
-    def evict(self, request: m.Request, now: float) -> list[Message]:
-        """Evict a node, or a device without a daemon. Raises `LocalError`."""
-        name = str(request.arguments.get("node", ""))
-        device = self._static_clients.find(name)
-        if device is not None:
-            return self._static_clients.evict(device, request, now)
-        reason = str(request.arguments.get("reason", ""))
-        documents, answer = self._evict_node(name, reason, request.arguments.get("with_guests") is True)
-        return self._saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
 
-    def _evict_node(self, name: str, reason: str, with_admitted: bool) -> Signed:
-        """Evict the node with this name, alias or id. If it is an admin, it is removed as one, too.
+def _evict_node(context: MeshContext, name: str, reason: str, with_admitted: bool) -> Signed:
+    """Evict the node with this name, alias or id. If it is an admin, it is removed as one, too.
 
-        With `with_admitted`, `name` may also be the id of a node that was evicted before.
-        """
-        directory = self._directory
-        node, target = self._find(name, with_admitted)
-        evicted = [target] if target is not None else []
-        if with_admitted:
-            evicted += admitted_below(directory.everybody(), node, directory.own)
-        affected = {member.key: member for member in evicted if member is not target}
-        removed = set(affected)
-        members = {member.key: member for member in directory.members()}
-        documents: list[bytes] = []
-        for member in evicted:
-            effects = effects_of_evicting(member, members, directory.quarantined)
-            documents += [*self._sign(member, effects, reason), *self._admins.remove_if_admin(member)]
-            affected |= {each.key: each for each in (*effects.removed, *effects.staying)}
-            removed |= {each.key for each in effects.removed}
-            # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
-            # member. Such a member needs an eviction of its own, so it is added to the list of this loop.
-            evicted += [each for each in effects.removed if each.certified.parent is None and each not in evicted]
-        return tuple(dict.fromkeys(documents)), {
-            "evicted": target.record.name if target is not None else name,
-            "node": node_id(node),
-            "tunnels": [wireguard_text(member.certified.wireguard) for member in evicted],
-            "guests": [
-                {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
-                for member in sorted(affected.values(), key=lambda member: member.record.name)
-                if member.key != node
-            ],
-        }
+    With `with_admitted`, `name` may also be the id of a node that was evicted before.
+    """
+    directory = context.directory
+    node, target = _find(directory, name, with_admitted)
+    evicted = [target] if target is not None else []
+    if with_admitted:
+        evicted += admitted_below(directory.everybody(), node, directory.own)
+    affected = {member.key: member for member in evicted if member is not target}
+    removed = set(affected)
+    documents: list[bytes] = []
+    for member in evicted:
+        effects = effects_of_evicting(member, directory.members, directory.quarantined)
+        documents += [*_sign(context, member, effects, reason), *remove_if_admin(context, member)]
+        affected |= {each.key: each for each in (*effects.removed, *effects.staying)}
+        removed |= {each.key for each in effects.removed}
+        # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the member.
+        # Such a member needs an eviction of its own, so it is added to the list of this loop.
+        evicted += [each for each in effects.removed if each.certified.parent is None and each not in evicted]
+    return tuple(dict.fromkeys(documents)), {
+        "evicted": target.record.name if target is not None else name,
+        "node": node_id(node),
+        "tunnels": [wireguard_text(member.certified.wireguard) for member in evicted],
+        # This is the word of the command line and the API for the members that a node has admitted.
+        "guests": [
+            {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
+            for member in sorted(affected.values(), key=lambda member: member.record.name)
+            if member.key != node
+        ],
+    }
 
-    def _find(self, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
-        """The key of the node to evict, and the node itself if it is still in the mesh."""
-        try:
-            target = self._directory.find_other(name)
-        except LocalError as error:
-            gone = self._former_countersigner(name) if may_be_gone and error.problem.code == "unknown-node" else None
-            if gone is None:
-                raise
-            return gone, None
-        return target.key, target
 
-    def _former_countersigner(self, id_prefix: str) -> NodeKey | None:
-        """A node that is no longer a member, but has admitted some members."""
-        everybody, id_matches = self._directory.everybody(), ids_beginning(id_prefix)
-        countersigners = {member.certified.countersigner for member in everybody.values()}
-        found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
-        return found[0] if len(found) == 1 else None
+def _find(directory: MemberDirectory, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
+    """The key of the node to evict, and the node itself if it is still in the mesh."""
+    try:
+        target = directory.find_other(name)
+    except LocalError as error:
+        gone = _former_countersigner(directory, name) if may_be_gone and error.problem.code == "unknown-node" else None
+        if gone is None:
+            raise
+        return gone, None
+    return target.key, target
 
-    def _sign(self, target: Member, effects: EvictionEffects, reason: str) -> list[bytes]:
-        """The admin's certificate, the eviction in the form of release 1, and the same as a `LastingEviction`."""
-        admin, seed = self._authority.admin()
-        if len(effects.kept) > MAX_ADMITTED:
-            raise LocalError(
-                "too-many-admitted",
-                f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}",
-                "invite these members again first",
-            )
-        mesh, wall, by, certified = self._authority.mesh, self._authority.wall(), admin.document, target.certified
-        kept, all_kept = key_prefixes(effects.kept), key_prefixes(effects.kept | effects.same_invite)
-        reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
-        document = seal_evict(
-            mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, more={"at": wall}
-        )
-        eviction = read_remove(document)
-        assert isinstance(eviction, Eviction)
-        # If too many nodes have joined with the invitation to list them all, peers only refuse new ones.
-        closed = len(all_kept) <= MAX_ADMITTED
-        signed = [by, document, seal_lasting(mesh, eviction, by, seed, all_kept if closed else kept, closed, wall)]
-        if (earlier := self._replaced_eviction(target.key)) is not None:
-            signed.append(seal_lasting(mesh, earlier, by, seed, earlier.admitted, earlier.closed, wall))
-        return [each.raw for each in signed]
 
-    def _replaced_eviction(self, node: NodeKey) -> Eviction | None:
-        """An earlier eviction of this node that a new one would replace, because it has no lasting form. Release 1
-        signs such evictions."""
-        evicts = self._directory.evicts
-        earlier = evicts.get(node)
-        lasting = {each.invite for each in evicts.values() if each.lasts and each.evicted == node}
-        return earlier if earlier is not None and earlier.invite not in lasting else None
+def _former_countersigner(directory: MemberDirectory, id_prefix: str) -> NodeKey | None:
+    """A node that is no longer a member, but has admitted some members."""
+    everybody, id_matches = directory.everybody(), ids_beginning(id_prefix)
+    countersigners = {member.certified.countersigner for member in everybody.values()}
+    found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
+    return found[0] if len(found) == 1 else None
+
+
+def _sign(context: MeshContext, target: Member, effects: EvictionEffects, reason: str) -> list[bytes]:
+    """The admin's certificate, the eviction in the form of release 1, and the same as a `LastingEviction`."""
+    admin, seed = context.authority.admin()
+    if len(effects.kept) > MAX_ADMITTED:
+        message = f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}"
+        raise LocalError("too-many-admitted", message, "invite these members again first")
+    mesh, wall, by, certified = context.mesh, context.wall(), admin.document, target.certified
+    kept, all_kept = key_prefixes(effects.kept), key_prefixes(effects.kept | effects.same_invite)
+    reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
+    document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
+    # If too many nodes have joined with the invitation to list them all, peers only refuse new ones.
+    closed = len(all_kept) <= MAX_ADMITTED
+    lasting = seal_lasting(mesh, read_as_eviction(document), by, seed, all_kept if closed else kept, closed, wall)
+    signed = [by, document, lasting]
+    if (earlier := _replaced_eviction(context.directory, target.key)) is not None:
+        signed.append(seal_lasting(mesh, earlier, by, seed, earlier.staying, earlier.closed, wall))
+    return [each.raw for each in signed]
+
+
+def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
+    """An earlier eviction of this node that a new one would replace, because it has no lasting form. Release 1 signs
+    such evictions."""
+    earlier = directory.admin_documents.get(node)
+    lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
+    return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None
 
 
 def _printable(text: str) -> str:
@@ -178,9 +160,9 @@ def effects_of_evicting(
 ) -> EvictionEffects:
     """The effects on the others if only `target` is evicted."""
     everybody = {**members, **quarantined}
-    # A node has several certified_nodes if an admin has renewed its certificate. The members that it had admitted
-    # before depend on the old one.
-    certified_nodes = {
+    # A node has several credentials if an admin has renewed its certificate. The members that it had admitted before
+    # depend on the old one.
+    credentials = {
         certified.credential: certified
         for member in everybody.values()
         for certified in member.certified.with_ancestors()
@@ -193,12 +175,12 @@ def effects_of_evicting(
     def is_trusted(certified: CertifiedNode) -> bool:
         return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
 
-    kept = {each.node for each in certified_nodes.values() if each.countersigner == target.key and is_trusted(each)}
+    kept = {each.node for each in credentials.values() if each.countersigner == target.key and is_trusted(each)}
     # The eviction of a quarantined node makes room for others in quarantine. Any other eviction must release nobody.
     held_back = {} if target.key in quarantined else quarantined
     same_invite = {
         each.node
-        for each in certified_nodes.values()
+        for each in credentials.values()
         if invite is not None
         and each.invite == invite
         and each.node != target.key

@@ -1,11 +1,11 @@
 """The commands `grant` and `revoke`: an admin changes the role, the rights and the tags of a member.
 
 The role and the rights are in the member's certificate. So the member gets a new one, as if that were renewed.
+Tags, by which rules name members, are a setting of the mesh.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -16,56 +16,50 @@ from smeg.documents.certificates import TERM, Grant, Role
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
-from smeg.local.authority import Authority
-from smeg.local.directory import MemberDirectory
+from smeg.local.context import Arguments, MeshContext
 from smeg.local.renewing import Renewing
-from smeg.local.saving import Saving
-from smeg.local.tagging import Tagging
+from smeg.model import tags
 from smeg.model.ipv4 import plain, read
 
 
-class Granting:
-    def __init__(self, directory: MemberDirectory, authority: Authority, renewing: Renewing, saving: Saving) -> None:
-        self._directory = directory
-        self._authority = authority
-        self._renewing = renewing
-        self._saving = saving
-        self._tagging = Tagging(directory, authority)
-
-    def grant(self, request: m.Request, now: float) -> list[Message]:
-        """The request is answered when the new certificate is on disk. Raises `LocalError`."""
-        self._saving.check_no_reply_waits()
-        self._authority.admin()
-        arguments = request.arguments
-        member = self._directory.find_any(str(arguments.get("node", "")))
-        if member.record.protocol < 2:
-            hint = "upgrade smeg-node there, or let it join again with a new token"
-            raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
-        before = self._renewing.newest_grant(member)
-        after = changed_grant(before, arguments)
-        if after != before:
-            self._offer_certificate(member, after)
-        answer = {"name": member.record.name, "node": node_id(member.key), **grant_as_json(after)}
-        tag_documents: tuple[bytes, ...] = ()
-        if tags := arguments.get("tags"):
-            tag_documents, answer["tags"] = self._tagging.change(member, tags, arguments.get("revoke") is True)
-        if after != before:
-            out = self._saving.save_as_admin(tag_documents, now)
-            self._saving.reply_after_annexes(m.Reply(request.ticket, answer), now)
-            return out
-        if tag_documents:
-            return self._saving.save_as_admin(tag_documents, now, m.Reply(request.ticket, answer))
-        self._saving.check_written()
-        return [m.Reply(request.ticket, {**answer, "already": True})]
-
-    def _offer_certificate(self, member: Member, grant: Grant) -> None:
-        """The certificate lasts for a whole term, unless that of the admin ends before."""
-        admin, _ = self._authority.admin()
-        until = min(max(grant.expires, self._authority.wall() + TERM), admin.grant.expires)
-        self._renewing.offer(member, replace(grant, expires=until))
+def grant(context: MeshContext, renewing: Renewing, request: m.Request, now: float) -> list[Message]:
+    """The request is answered when the new certificate is on disk."""
+    saving, arguments = context.saving, request.arguments
+    saving.check_no_reply_waits()
+    admin, _ = context.authority.admin()
+    member = context.directory.find_any(str(arguments.get("node", "")))
+    if member.record.protocol < 2:
+        hint = "upgrade smeg-node there, or let it join again with a new token"
+        raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
+    before = renewing.newest_grant(member)
+    after = changed_grant(before, arguments)
+    if after != before:
+        # The certificate lasts for a whole term, unless that of the admin ends before.
+        until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
+        renewing.offer(member, replace(after, expires=until))
+    answer = {"name": member.record.name, "node": node_id(member.key), **grant_as_json(after)}
+    documents: tuple[bytes, ...] = ()
+    if arguments.get("tags"):
+        documents, answer["tags"] = _change_tags(context, member, arguments)
+    if after != before:
+        saving.reply_after_annexes(m.Reply(request.ticket, answer), now)
+        return saving.save_as_admin(documents, now)
+    if not documents:
+        saving.check_written()
+        answer["already"] = True
+    return saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
 
 
-def changed_grant(before: Grant, arguments: Mapping[str, Any]) -> Grant:
+def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> tuple[tuple[bytes, ...], list[str]]:
+    """The documents that give tags to a member, or take them away, and all tags that it has then."""
+    settings, name = context.directory.settings(), tags.of_member(member.key)
+    before, named = tags.tags_of(member, settings), tags.checked(arguments["tags"])
+    after = tags.checked(before - named if arguments.get("revoke") is True else before | named)
+    value = tags.value(after, member.certified.joined_with)
+    return context.authority.set(name, value, settings.get(name)) if after != before else (), sorted(after)
+
+
+def changed_grant(before: Grant, arguments: Arguments) -> Grant:
     """Add the `prefixes` and the `exit` that are asked for, or take them away with `revoke`. Also set the `role`, if
     one is given. Raises `LocalError`."""
     hint = "see `smeg-cli grant --help`"

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 
-from smeg.documents.admin_documents import LISTS
+from smeg.documents.admin_documents import seal_history_list
 from smeg.documents.records import MAX_ADMITTED
-from smeg.documents.removes import history_list_key, seal_evict
+from smeg.documents.removes import HISTORY_LISTS, HistoryList, history_list_key
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 
@@ -37,16 +37,15 @@ class HistoryLists:
             return []
         parts: defaultdict[int, set[bytes]] = defaultdict(set)
         for entry in entries:
-            parts[1 + entry[0] % LISTS].add(entry)
+            parts[1 + entry[0] % HISTORY_LISTS].add(entry)
         admin, seed = self._authority.admin()
         mesh, by = self._authority.mesh, admin.document
         signed: list[tuple[bytes, ...]] = []
         for part, listed in sorted(parts.items()):
-            key = history_list_key(admin.key, part)
-            known = self._directory.evicts.get(key)
+            known = self._directory.admin_documents.get(history_list_key(admin.key, part))
             # If there are too many entries, all admins choose the same ones.
             chosen = frozenset(sorted(listed)[:MAX_ADMITTED])
-            if known is None or known.admitted != chosen:
+            if not isinstance(known, HistoryList) or known.entries != chosen:
                 serial = max(self._authority.wall(), known.serial + 1 if known is not None else 0)
-                signed.append((by.raw, seal_evict(mesh, key, serial, by, seed, chosen, "", more={"at": serial}).raw))
+                signed.append((by.raw, seal_history_list(mesh, by, seed, part, serial, chosen).raw))
         return signed

@@ -20,15 +20,14 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
 from smeg.documents.records import CertifiedNode, Record
-from smeg.documents.removes import Eviction, Leave, Remove, SettingPart
+from smeg.documents.removes import AdminDocument, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
 from smeg.documents.tokens import Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem
 from smeg.local.contacts import StoredContacts, introduce
-from smeg.local.membership_alarms import OwnStanding
-from smeg.local.publishing import Publishing
-from smeg.local.saving import Saving
+from smeg.local.context import MeshContext
+from smeg.local.membership_alarms import MembershipAlarms
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.schedule import Schedule
@@ -227,7 +226,7 @@ class Joining:
                     own = self._keys.node
                     if statement.node == own and self._verifier.signed(statement, own):
                         self.counter = max(self.counter, statement.counter)
-                case Eviction():
+                case AdminDocument():
                     pass
                 case _:
                     self._received_certificates[statement.document.hash] = statement
@@ -265,17 +264,12 @@ class Joining:
 
 
 def join_again(
-    standing: OwnStanding,
-    contacts: StoredContacts,
-    publishing: Publishing,
-    saving: Saving,
-    request: m.Request,
-    now: float,
+    context: MeshContext, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request, now: float
 ) -> list[Message]:
     """Take a token of the mesh that this node is already in. If all members have new addresses, the token says where
-    one of them is now. Raises `LocalError`."""
-    standing.check_member()
-    stored, arguments = saving.stored, request.arguments
+    one of them is now."""
+    alarms.check_member()
+    stored, publishing, arguments = context.saving.stored, context.publishing, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
     check_no_change(stored.name, publishing.writer.certified.grant, publishing.settings.ask_for(token.invite.grant))
     out = introduce(stored, publishing.record, token.contacts)

@@ -5,19 +5,16 @@ A leave is a signed document. The mesh ends on this node shortly after the docum
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import asdict
-from random import Random
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.admins import Admins
 from smeg.local.authority import Authority
+from smeg.local.context import Arguments, MeshContext, Signed
 from smeg.local.directory import MemberDirectory
-from smeg.local.progress import Progress, State
-from smeg.local.publishing import Publishing
-from smeg.local.saving import Purpose, Saving
+from smeg.local.progress import State
+from smeg.local.saving import Purpose
 from smeg.schedule import Schedule
 from smeg.wire import Word, chunks
 
@@ -30,57 +27,41 @@ never pass it on."""
 
 
 class Leaving:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(
-        self,
-        directory: MemberDirectory,
-        progress: Progress,
-        publishing: Publishing,
-        saving: Saving,
-        random: Random,
-        wall: Callable[[], int],
-    ) -> None:
-        self._directory = directory
-        self._progress = progress
-        self._publishing = publishing
-        self._saving = saving
-        self._random = random
-        self._wall = wall
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
         self._over_at: float | None = None
 
     def leave(self, request: m.Request, now: float) -> list[Message]:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
-        self._progress.enter(State.LEAVING)
-        documents = (self._publishing.writer.leave(self._wall()).raw,)
+        context = self._context
+        context.progress.enter(State.LEAVING)
+        documents = (context.publishing.writer.leave(context.wall()).raw,)
 
         def saved(now: float) -> list[Message]:
             self._over_at = now + LINGER_AFTER_LEAVE
-            peers = self._directory.random_peers(EXTRA_RECIPIENTS, self._random)
+            peers = context.directory.random_peers(EXTRA_RECIPIENTS, context.random)
             payloads = chunks(Word.DOCUMENTS, documents) if peers else ()
-            return [m.Spread(self._saving.stored.id, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
+            return [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
 
         def failed(problem: Problem, now: float) -> list[Message]:
-            self._progress.enter(State.ACTIVE)
+            context.progress.enter(State.ACTIVE)
             return [m.Reply(request.ticket, problem=problem)]
 
-        return self._saving.save_documents(Purpose.LEAVE, documents, now, on_saved=saved, on_failed=failed)
+        return context.saving.save_documents(Purpose.LEAVE, documents, now, on_saved=saved, on_failed=failed)
 
     def is_over(self, schedule: Schedule) -> bool:
         """Whether this node has left, and the news has had time to spread."""
         return schedule.is_due(self._over_at)
 
 
-def list_losses(
-    directory: MemberDirectory, admins: Admins, authority: Authority, request: m.Request, now: float
-) -> list[Message]:
+def list_losses(context: MeshContext, arguments: Arguments) -> Signed:
     """Answer with what the mesh would lose together with a member: its last admin, or the root key."""
-    node = request.arguments.get("node")
-    found = _losses(directory, admins, authority, None if node is None else str(node))
-    return [m.Reply(request.ticket, {"losses": [asdict(problem) for problem in found]})]
+    node = arguments.get("node")
+    found = _losses(context.directory, context.authority, None if node is None else str(node))
+    return (), {"losses": [asdict(problem) for problem in found]}
 
 
-def _losses(directory: MemberDirectory, admins: Admins, authority: Authority, text: str | None) -> list[Problem]:
+def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
     """The warnings for the member that `text` names. Without `text`, for this node."""
     everybody, mesh = directory.everybody(), directory.mesh_name
     try:
@@ -93,13 +74,13 @@ def _losses(directory: MemberDirectory, admins: Admins, authority: Authority, te
     if target is None or all(key == target.key for key in everybody):
         return []
     name, found = target.record.name, []
-    if admins.holders() == [target.key]:
+    if directory.admin_nodes() == [target.key]:
         message = f"{name} is the only admin of {mesh}: nobody could invite or evict any more"
         found.append(Problem("last-admin", message, f"make another first: `smeg-cli admin add {mesh} NODE`"))
     if target.key == directory.own and authority.has_root():
         message = f"the root key of {mesh} is on this node; if it is nowhere else, nobody can ever add an admin again"
         found.append(Problem("root-key-here", message, f"save it first: `smeg-cli root export {mesh} FILE`"))
-    elif target.key != directory.own and not authority.has_root() and admins.founder() == target.key:
+    elif target.key != directory.own and not authority.has_root() and directory.founder() == target.key:
         message = f"{mesh} was created on {name}; if its root key is only there, nobody can ever add an admin again"
         hint = f"save it first: run `smeg-cli root export {mesh} FILE` on {name}"
         found.append(Problem("root-key-there", message, hint))

@@ -51,7 +51,7 @@ def problem_of(verdict: str, mesh: str) -> Problem | None:
     return Problem(code, message.format(mesh=mesh), hint.format(mesh=mesh))
 
 
-class OwnStanding:
+class MembershipAlarms:
     """`mesh` is the id of the mesh, and `name` its name."""
 
     def __init__(self, mesh: str, name: str) -> None:
@@ -89,21 +89,20 @@ class OwnStanding:
         hint = "ask an admin of the mesh for a new token if this was a mistake"
         return Problem("evicted", f"an admin evicted this node from {self._name}", hint)
 
-    def warn(self, expires: int, brief: bool, outdated: Collection[str], wall: int) -> list[Message]:
+    def warn(self, expires: int, time_limited: bool, outdated: Collection[str], wall: int) -> list[Message]:
         """Warn the user in time if the certificate is about to end, because an admin's daemon should have renewed it
-        long ago. Times are in seconds since 1970. `brief` says that this membership has a limit. `outdated` are members
-        that run older releases."""
+        long ago. Times are in seconds since 1970. `outdated` are members that run older releases."""
         # A node that is already out gets another message.
         ends = expires - wall < WARNING and self._verdict == Verdict.MEMBER.value
-        problem = self._expiry_warning(expires, brief, outdated, expires <= wall) if ends else None
+        problem = self._expiry_warning(expires, time_limited, outdated, expires <= wall) if ends else None
         before, self._warning = self._warning, problem
         if problem == before:
             return []
         return [m.Alarm(self._mesh, problem) if problem is not None else m.AlarmOver(self._mesh, ENDING)]
 
-    def _expiry_warning(self, expires: int, brief: bool, outdated: Collection[str], over: bool) -> Problem:
+    def _expiry_warning(self, expires: int, time_limited: bool, outdated: Collection[str], over: bool) -> Problem:
         name, end = self._name, f"{'ended' if over else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
-        if brief:
+        if time_limited:
             return Problem(ENDING, f"this node's membership of {name} {end}", _JOIN_AGAIN.format(mesh=name))
         message = f"no admin of {name} has renewed the certificate of this node, which {end}"
         admins = f"start smeg-node on an admin: `smeg-cli admin list {name}` shows them"

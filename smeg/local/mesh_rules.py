@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
 
 from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.signed_settings import Setting, versions
 from smeg.errors import LocalError
-from smeg.local.authority import Authority, integer_argument
-from smeg.local.directory import MemberDirectory
+from smeg.local.authority import integer_argument
+from smeg.local.context import Arguments, MeshContext, Signed
 from smeg.model.enforced_rules import SETTING
 from smeg.rules.signed_rules import NO_RULES, SignedRules, pack, rules_of
 from smeg.schedule import Schedule
@@ -22,22 +22,23 @@ LAST_VERSION = 10**15 - 1
 """The highest version that a comment in rules can name."""
 TAKEOVER_DELAY = 30.0
 """seconds after the end of a trial at which other admins bring the former rules back."""
-Signed = tuple[tuple[bytes, ...], dict[str, Any]]
-"""The documents to publish, and the answer."""
 
 
 class MeshRules:
-    """`wall` gives seconds since 1970."""
-
-    def __init__(self, directory: MemberDirectory, authority: Authority, wall: Callable[[], int]) -> None:
-        self._directory = directory
-        self._authority = authority
-        self._wall = wall
+    def __init__(self, context: MeshContext) -> None:
+        self._directory = context.directory
+        self._authority = context.authority
+        self._saving = context.saving
+        self._wall = context.wall
         self._undone = 0
         """The version of the last trial that ended without a confirmation."""
 
-    def handle(self, request: m.Request) -> Signed:
-        """Carry out a request of `COMMANDS`. Raises `LocalError`."""
+    def handle(self, request: m.Request, now: float) -> list[Message]:
+        """Carry out a request of `COMMANDS`."""
+        documents, answer = self._change(request)
+        return self._saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
+
+    def _change(self, request: m.Request) -> Signed:
         self._authority.admin()
         present = self._present()
         signed = rules_of(present)
@@ -53,7 +54,7 @@ class MeshRules:
             return self._sign(NO_RULES, present)
         return self._apply(request.arguments, present)
 
-    def _apply(self, arguments: Mapping[str, Any], present: Setting | None) -> Signed:
+    def _apply(self, arguments: Arguments, present: Setting | None) -> Signed:
         version = arguments.get("version")
         based_on = None if version is None else integer_argument(arguments, "version", 0, 0, LAST_VERSION)
         if present is not None and arguments.get("replace") is not True and self._changed_by_others(based_on):
@@ -70,13 +71,13 @@ class MeshRules:
     def _changed_by_others(self, version: int | None) -> bool:
         """Whether other admins have signed rules after this version. Without a version, whether they have signed the
         present ones."""
-        known = versions(self._directory.evicts.values()).get(SETTING, [])
+        known = self._versions()
         later = known[:1] if version is None else [each for each in known if each.version > version]
         return any(not self._is_own(each) for each in later)
 
     def _former(self) -> SignedRules:
         """The rules before those on trial. No other rules can be applied during a trial, so these were no trial."""
-        _, *earlier = versions(self._directory.evicts.values())[SETTING]
+        _, *earlier = self._versions()
         return replace(rules_of(earlier[0] if earlier else None), until=0)
 
     def _sign(self, rules: SignedRules, present: Setting | None) -> Signed:
@@ -87,7 +88,11 @@ class MeshRules:
         return self._authority.set(SETTING, value, present), {"version": version, "trial_until": rules.until or None}
 
     def _present(self) -> Setting | None:
-        return self._directory.settings().get(SETTING)
+        return next(iter(self._versions()), None)
+
+    def _versions(self) -> list[Setting]:
+        """The newest comes first."""
+        return versions(self._directory.admin_documents.values()).get(SETTING, [])
 
     def act(self, schedule: Schedule) -> Iterator[tuple[bytes, ...]]:
         """The documents that bring the former rules back, if the time of a trial is over. Other admins do so, too, but

@@ -5,24 +5,21 @@ The mesh judges the new certificate like any other credential. It is saved and p
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.annexes import Annex
 from smeg.documents.certificates import NodeCertificate
-from smeg.documents.keys import NodeKey, base64, x25519_public
+from smeg.documents.keys import base64, x25519_public
 from smeg.documents.records import CertifiedNode
-from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.local.directory import MemberDirectory
-from smeg.local.publishing import Publishing
+from smeg.local.context import MeshContext
 from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import verify_admission
 from smeg.local.renewing import LABEL, offered_certificates, renewed_at
-from smeg.local.saving import SAVE_AGAIN, Purpose, Saving
+from smeg.local.saving import SAVE_AGAIN, Purpose
 from smeg.schedule import Schedule
 
 
@@ -35,24 +32,17 @@ class _Offer:
 
 
 class OwnCertificate:
-    def __init__(
-        self,
-        directory: MemberDirectory,
-        publishing: Publishing,
-        saving: Saving,
-        verifier: Verifier,
-        rekeying: Rekeying,
-    ) -> None:
+    def __init__(self, context: MeshContext, rekeying: Rekeying) -> None:
         self._rekeying = rekeying
-        self._directory = directory
-        self._publishing = publishing
-        self._saving = saving
-        self._verifier = verifier
-        self._annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
+        self._directory = context.directory
+        self._publishing = context.publishing
+        self._saving = context.saving
+        self._verifier = context.verifier
         self._check_at: float | None = None
 
-    def update(self, message: m.AnnexesChanged, now: float) -> None:
-        self._annexes, self._check_at = message.annexes, now
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.AnnexesChanged):
+            self._check_at = now
 
     def adopt_newer(self, schedule: Schedule) -> list[Message]:
         """Save and publish a newer certificate, if there is one."""
@@ -113,7 +103,7 @@ class OwnCertificate:
         """The valid certificates by current admins that contain this node's key."""
         admins = {admin.document.hash: admin for admin in self._directory.admins}
         own_key = base64(self._directory.own).encode()
-        bodies = (annexes[LABEL].body for annexes in self._annexes.values() if LABEL in annexes)
+        bodies = (annexes[LABEL].body for annexes in self._directory.annexes.values() if LABEL in annexes)
         for raw in (raw for body in bodies if body for raw in offered_certificates(body, own_key)):
             with suppress(RemoteError):
                 certificate = self._verifier.read(raw)

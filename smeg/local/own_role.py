@@ -7,16 +7,12 @@ the reason for the role, `RoleFound` does.
 
 from __future__ import annotations
 
-from random import Random
-
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.certificates import Role
-from smeg.documents.keys import Entropy, NodeKey
 from smeg.errors import RemoteError
+from smeg.local.context import MeshContext
 from smeg.local.dial_backs import DialBacks
-from smeg.local.progress import Progress
-from smeg.local.publishing import Publishing
 from smeg.local.reachability import Dialability, Reachability
 from smeg.local.settings import RoleSetting
 from smeg.schedule import Schedule
@@ -27,17 +23,12 @@ TEST = "test-ports"
 
 
 class OwnRole:
-    """Decides about the role of the node `own`."""
-
-    def __init__(
-        self, mesh: str, own: NodeKey, progress: Progress, publishing: Publishing, random: Random, entropy: Entropy
-    ) -> None:
-        self._mesh = mesh
-        self._progress = progress
-        self._publishing = publishing
-        self._reachability = Reachability(mesh, own, random, entropy)
-        self._dial_backs = DialBacks(mesh)
-        self._reported = m.RoleFound(mesh, 0, "")
+    def __init__(self, context: MeshContext) -> None:
+        self._mesh = context.mesh
+        self._publishing = context.publishing
+        self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
+        self._dial_backs = DialBacks(context.mesh)
+        self._reported = m.RoleFound(context.mesh, 0, "")
         self._can_be_tested = False
         self._resumed = False
         """Whether the result from before this start was taken over. It holds until a new test contradicts it."""
@@ -47,11 +38,7 @@ class OwnRole:
         # In a dry run there is no interface that could answer.
         self._can_be_tested = backend != "dry-run"
 
-    def update(
-        self,
-        message: m.MembersChanged | m.LivenessChanged | m.LinesMeasured | m.SelfConfigured | m.PortsOpened,
-        now: float,
-    ) -> None:
+    def update(self, message: Message, now: float) -> None:
         match message:
             case m.MembersChanged():
                 self._dial_backs.update(message)
@@ -80,9 +67,7 @@ class OwnRole:
         return self._reachability.poll(schedule)
 
     def decide(self) -> list[Message]:
-        """Update the role. Called before the record is written."""
-        if not self._progress.active:
-            return []
+        """Update the role of an active node. Called before the record is written."""
         publishing, reachability = self._publishing, self._reachability
         may_be_peer = publishing.writer.certified.role is Role.PEER
         if not self._resumed:

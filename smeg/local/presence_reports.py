@@ -8,6 +8,8 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
 
+from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import (
     DAY,
@@ -49,8 +51,9 @@ class PresenceReporter:
         self._check_at: float | None = None
         self._no_check_before = 0.0
 
-    def date_changed(self, now: float) -> None:
-        self._check_at = max(now, self._no_check_before)
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.DateChanged):
+            self._check_at = max(now, self._no_check_before)
 
     def begin(self, writer: OwnRecordWriter, before: Record | None, now: float) -> None:
         """Set the report for the first record after a start. `before` is the last record from an earlier start."""
@@ -64,7 +67,7 @@ class PresenceReporter:
         else:
             self._clock_was_wrong = today < report.day
             self._up_since = report.since if today <= report.day + LONG_ABSENCE else today
-        writer.set_attendance(report.packed())
+        writer.set_presence_report(report.packed())
 
     def poll(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
         """Set a new report, if it is time for one."""
@@ -81,7 +84,9 @@ class PresenceReporter:
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
             self._up_since = today
         self._clock_was_wrong = False
-        writer.set_attendance(PresenceReport(today, min(self._up_since, today), self._last_seen_days(today)).packed())
+        writer.set_presence_report(
+            PresenceReport(today, min(self._up_since, today), self._last_seen_days(today)).packed()
+        )
 
     def _today(self) -> int | None:
         """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
@@ -89,13 +94,12 @@ class PresenceReporter:
         today = self._wall() // DAY
         if today >= self._admission_day:
             return today
-        reports = (read_presence_report(member.record.presence_report) for member in self._directory.members())
-        days = sorted(each.day for each in reports if each is not None)[-2:]
+        days = sorted(report.day for report in self._reports())[-2:]
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
         """When this node saw the members that come next after it, as `PresenceReport.seen` needs it."""
-        members = self._directory.sorted_keys()
+        members = self._directory.members.ranks.keys
         own = bisect_left(members, self._own)
         found: dict[bytes, int] = {}
         up = 0
@@ -112,7 +116,7 @@ class PresenceReporter:
         """The last day on which a member was there, as far as is known."""
         if self._directory.is_up(node):
             return today
-        report = read_presence_report(self._directory.record(node).presence_report)
+        report = read_presence_report(self._directory.members[node].record.presence_report)
         # The date in the member's own record counts for a month, because the other nodes may not have checked in this
         # time.
         own_day = report.day if report is not None and 0 <= today - report.day < MONTH else 0
@@ -120,8 +124,8 @@ class PresenceReporter:
         if prefix in self._previously_seen:
             return max(own_day, self._previously_seen[prefix])
         # This node has not named the member before, but others may have seen it.
-        reports = (
-            read_presence_report(self._directory.record(other).presence_report)
-            for other in self._directory.sorted_keys()
-        )
-        return max([own_day, *(each.seen.get(prefix, 0) for each in reports if each is not None)]) or None
+        return max([own_day, *(each.seen.get(prefix, 0) for each in self._reports())]) or None
+
+    def _reports(self) -> list[PresenceReport]:
+        reports = (read_presence_report(member.record.presence_report) for member in self._directory.members.values())
+        return [report for report in reports if report is not None]

@@ -1,10 +1,8 @@
-"""The commands by which a user changes this node's card: its alias, its description and its services."""
+"""The commands by which a user changes this node's profile: its alias, its description and its services."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import replace
-from typing import Any
 
 from smeg import messages as m
 from smeg.core import Message
@@ -12,18 +10,17 @@ from smeg.dns_labels import spelt
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.errors import LocalError, Problem
+from smeg.local.context import Arguments, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.publishing import Publishing
-from smeg.local.saving import Purpose, Saving
+from smeg.local.saving import Purpose
 from smeg.notation import ordinary
 
 COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
 
 
-def change(
-    directory: MemberDirectory, publishing: Publishing, saving: Saving, request: m.Request, now: float
-) -> list[Message]:
-    """Carry out one of `COMMANDS`, and publish the new card at once. Raises `LocalError`."""
+def change_profile(context: MeshContext, request: m.Request, now: float) -> list[Message]:
+    """Carry out one of `COMMANDS`, and publish the new profile at once."""
+    directory, publishing, saving = context.directory, context.publishing, context.saving
     if saving.is_pending(Purpose.CARD):
         raise LocalError("busy", "another change to this node is still being saved", "try again in a moment")
     before = saving.stored.card
@@ -45,8 +42,8 @@ def change(
 
 def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
     """Raise `LocalError` if another member has this alias, or has it as its name: an alias takes precedence."""
-    own_name = next((member.record.name for member in directory.members() if member.key == directory.own), None)
-    for member in directory.members():
+    own_name = next((member.record.name for member in directory.members.values() if member.key == directory.own), None)
+    for member in directory.members.values():
         name = member.record.name
         if member.key == directory.own or alias not in (member.record.card.alias, name):
             continue
@@ -61,8 +58,8 @@ def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
         raise LocalError("alias-taken", message, hint)
 
 
-def revised(card: NodeProfile, command: str, arguments: Mapping[str, Any]) -> NodeProfile:
-    """The card after one of `COMMANDS`. Raises `LocalError`: `bad-argument`, `unknown-service`."""
+def revised(card: NodeProfile, command: str, arguments: Arguments) -> NodeProfile:
+    """The profile after one of `COMMANDS`. Raises `LocalError`: `bad-argument`, `unknown-service`."""
     try:
         match command, arguments:
             case "put-alias", {"alias": str(alias)}:

@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.profile import NodeProfile
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.signing import Document
-from smeg.local.advertisements import OwnAdvertisements
+from smeg.local.annexes import OwnAnnexes
 from smeg.local.progress import Progress
 from smeg.local.record import OwnRecordWriter
 from smeg.local.relay import OwnRelay
@@ -27,7 +27,7 @@ from smeg.local.saving import Purpose, Saving
 from smeg.local.second_daemon import SecondDaemon
 from smeg.local.settings import Keys, MeshSettings, RoleSetting
 from smeg.membership.name_conflicts import NameConflictCheck
-from smeg.model.enforced_rules import body as body_of_rules
+from smeg.model import enforced_rules
 from smeg.model.members import Members
 from smeg.model.role_reasons import CHOSEN, METERED
 from smeg.schedule import Schedule
@@ -53,7 +53,7 @@ class Publishing:
         self._port_mapping_done = False
         """Whether the attempt to open ports on the router is over, with or without success."""
         self.settings = settings
-        self.advertisements = OwnAdvertisements(mesh.id, node, keys.identity)
+        self.annexes = OwnAnnexes(mesh.id, node, keys.identity)
         self.paused = False
         """Whether nothing may be published yet, because other members may know newer documents of this node."""
         self._members = Members()
@@ -104,7 +104,7 @@ class Publishing:
             writer.resume_without_record(random)
         # After a restore from a backup, others know newer records than the disk has.
         writer.adapt_to_members(self._members)
-        self.advertisements.begin(writer, known.annexes, now)
+        self.annexes.begin(writer, known.annexes, now)
 
     def join(self, certified: CertifiedNode, counter: int, now: float) -> None:
         """Begin as a new member. `counter` is the highest from an earlier membership, or 0."""
@@ -113,7 +113,7 @@ class Publishing:
             # Everything that this node published back then is void.
             writer.raise_counter(counter)
             writer.raise_floor(counter + 1)
-        self.advertisements.begin(writer, (), now)
+        self.annexes.begin(writer, (), now)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
         stored, settings = self._saving.stored, self.settings
@@ -136,14 +136,14 @@ class Publishing:
                 if self._writer is not None and self._writer.adapt_to_members(message.members):
                     self._second_daemon.note_conflict(now)
             case m.AdvertisementsChanged() | m.AnnexesChanged():
-                if self.advertisements.update(message, now) and self._second_daemon.is_past_startup(now):
+                if self.annexes.update(message, now) and self._second_daemon.is_past_startup(now):
                     self._second_daemon.note_conflict(now)
             case m.LivenessChanged() | m.RoutesChanged() | m.PathsChanged() | m.TunnelsSeen():
                 self._relay.update(message)
             case m.SelfConfigured():
                 self._configure(message)
             case m.RulesEnforced():
-                self.advertisements.enforce(body_of_rules(message.version, message.problem))
+                self.annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
             case m.PortsOpened():
                 self._port_mapping_done = True
                 self.settings = replace(self.settings, opened=message.endpoints, provisional=False)
@@ -192,7 +192,7 @@ class Publishing:
 
     def save_annexes(self, schedule: Schedule) -> list[Message]:
         """Save the annexes that have changed, if it is time to publish them."""
-        documents = self.advertisements.revise(schedule.now) if schedule.is_due(self._annexes_at()) else ()
+        documents = self.annexes.revise(schedule.now) if schedule.is_due(self._annexes_at()) else ()
         return self._saving.save_annexes(documents, schedule.now) if documents else []
 
     def save_record(self, schedule: Schedule) -> list[Message]:
@@ -200,8 +200,8 @@ class Publishing:
         if self._writer is None:
             return []
         self._relay.settle(self._writer, schedule)
-        if (namesakes := self._name_check.poll(self._writer.wanted.name, self._members, schedule)) is not None:
-            self._writer.set_namesakes(namesakes)
+        if (earlier := self._name_check.poll(self._writer.wanted.name, self._members, schedule)) is not None:
+            self._writer.set_earlier_holders(earlier)
         document = self._writer.revise() if schedule.is_due(self._record_at()) else None
         if document is None:
             return []
@@ -210,11 +210,7 @@ class Publishing:
 
     def alarms(self, schedule: Schedule) -> list[Message]:
         """Problems for the user: a document could not be published, or a second daemon is running."""
-        out: list[Message] = [m.Alarm(self._mesh, problem) for problem in self.advertisements.take_problems()]
-        if self.advertisements.room_again:
-            self.advertisements.room_again = False
-            out.append(m.AlarmOver(self._mesh, "too-many-offers"))
-        return out + self._second_daemon.alarms(schedule)
+        return self.annexes.alarms() + self._second_daemon.alarms(schedule)
 
     def _record_at(self) -> float | None:
         """When to write the next record. None if nothing has changed, or if the last one is not on disk yet."""
@@ -224,7 +220,7 @@ class Publishing:
 
     def _annexes_at(self) -> float | None:
         """When to write the next annexes. None if nothing has changed, or if the last documents are not on disk yet."""
-        due = self.advertisements.due() if self._may_publish() else None
+        due = self.annexes.due() if self._may_publish() else None
         return max(due, self._second_daemon.quiet_until) if due is not None else None
 
     def _may_publish(self) -> bool:

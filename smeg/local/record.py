@@ -10,7 +10,7 @@ from dataclasses import replace
 from random import Random
 
 from smeg.documents.addresses import MAX_COLLISION
-from smeg.documents.certificates import MAX_SERIAL, Role
+from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.profile import NodeProfile
 from smeg.documents.records import MAX_COUNTER, MAX_RECORD, CertifiedNode, OwnRecord, Record, read_record, seal_record
@@ -178,12 +178,11 @@ class OwnRecordWriter:
         """Set the peers with which a client wants tunnels. Its relay comes first."""
         self._wanted = replace(self._wanted, via=via)
 
-    def set_namesakes(self, earlier_holders: tuple[NodeKey, ...]) -> None:
+    def set_earlier_holders(self, earlier_holders: tuple[NodeKey, ...]) -> None:
         """Set the members that had the name of this node before it did."""
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
-    def set_attendance(self, report: bytes) -> None:
-        """Set the members that this node has seen recently: see `smeg.documents.presence_reports`."""
+    def set_presence_report(self, report: bytes) -> None:
         self._wanted = replace(self._wanted, presence_report=report)
 
     def set_card(self, card: NodeProfile) -> None:
@@ -203,6 +202,5 @@ class OwnRecordWriter:
 
     def leave(self, wall: int) -> Document:
         """The document by which this node leaves the mesh. `wall` is in seconds since 1970."""
-        assert self.certified.serial <= MAX_SERIAL
         certified = self.certified
         return seal_leave(self._mesh, certified.node, certified.serial, self.next_counter(), self._identity, wall)

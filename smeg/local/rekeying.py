@@ -11,7 +11,6 @@ name it.
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
@@ -20,15 +19,13 @@ from smeg.core import Message
 from smeg.device.interface_names import interface_name
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import Entropy, Secret, new_secret, x25519_public
+from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
 from smeg.local.authority import integer_argument
-from smeg.local.directory import MemberDirectory
-from smeg.local.publishing import Publishing
-from smeg.local.renewing import Renewing
-from smeg.local.saving import OnFailed, Purpose, Saving
-from smeg.model.new_keys import MAX_OVERLAP, SPEAKS, KeptKey, KeyRequest, PlannedKey
+from smeg.local.context import MeshContext
+from smeg.local.saving import OnFailed, Purpose
+from smeg.model.new_keys import LABEL, MAX_OVERLAP, SPEAKS, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
@@ -40,25 +37,12 @@ KEEP_FORMER_KEY = 120
 
 
 class Rekeying:
-    """`curve` is this node's secret CURVE key. `wall` gives seconds since 1970."""
-
-    def __init__(
-        self,
-        curve: Secret,
-        directory: MemberDirectory,
-        renewing: Renewing,
-        publishing: Publishing,
-        saving: Saving,
-        entropy: Entropy,
-        wall: Callable[[], int],
-    ) -> None:
-        self._curve = curve
-        self._directory = directory
-        self._renewing = renewing
-        self._publishing = publishing
-        self._saving = saving
-        self._entropy = entropy
-        self._wall = wall
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._publishing = context.publishing
+        self._saving = context.saving
+        self._wall = context.wall
         self._check_at = 0.0
 
     def publish_request(self) -> None:
@@ -70,9 +54,9 @@ class Rekeying:
             wanted = PlannedKey(stored.wireguard, 0)
         body = b""
         if wanted is not None:
-            proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._curve)
+            proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._context.keys.curve)
             body = KeyRequest(x25519_public(wanted.secret), proof, self._saving.port, wanted.overlap).body()
-        self._publishing.advertisements.plan(body)
+        self._publishing.annexes.set(LABEL, body)
 
     def _ends_early(self) -> bool:
         """Whether the user has ended the former key early, but this node's certificate still names it."""
@@ -88,7 +72,7 @@ class Rekeying:
             return self._end_former(request, now)
         overlap = integer_argument(request.arguments, "overlap", DAY, 0, MAX_OVERLAP)
         if stored.planned is not None:
-            signer = self._renewing.signer_name()
+            signer = self._signer_name()
             return [m.Reply(request.ticket, {**self._answer(stored, stored.planned, signer), "already": True})]
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
@@ -100,8 +84,8 @@ class Rekeying:
             )
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
-        signer = self._renewing.signer_name()
-        planned = PlannedKey(new_secret(self._entropy), overlap)
+        signer = self._signer_name()
+        planned = PlannedKey(new_secret(self._context.entropy), overlap)
         reply = m.Reply(request.ticket, self._answer(stored, planned, signer))
         return self._save_plan(replace(stored, planned=planned), now, reply)
 
@@ -116,7 +100,7 @@ class Rekeying:
             "mesh": stored.name,
             "address": str(self._publishing.address),
             "former": str(overlay_address(stored.id, former.public)),
-            "signer": self._renewing.signer_name(),
+            "signer": self._signer_name(),
         }
         changed = replace(stored, former=replace(former, until=min(former.until, wall)))
         return self._save_plan(changed, now, m.Reply(request.ticket, answer))
@@ -128,8 +112,22 @@ class Rekeying:
 
         return self._saving.save_files(Purpose.KEY_PLAN, changed, now, reply=reply, on_saved=saved)
 
+    def _signer_name(self) -> str:
+        """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
+        own, holders, everybody = self._directory.own, self._directory.admin_nodes(), self._directory.everybody()
+        signer = own if own in holders else self._directory.first_admin_up()
+        found = everybody.get(signer) if signer is not None else None
+        if found is None:
+            names = ", ".join(everybody[node].record.name for node in holders if node in everybody)
+            hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
+            raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
+        if found.record.protocol < SPEAKS:
+            hint = "upgrade smeg-node there"
+            raise LocalError("old-version", f"{found.record.name} has to sign this, but runs an older version", hint)
+        return found.record.name
+
     def _answer(self, stored: StoredMesh, planned: PlannedKey, signer: str) -> dict[str, Any]:
-        old = [member.record.name for member in self._directory.members() if member.record.protocol < SPEAKS]
+        old = [member.record.name for member in self._directory.members.values() if member.record.protocol < SPEAKS]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),

@@ -55,7 +55,7 @@ def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) 
 
 
 def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:
-    """The standing that an admission proves. Its last document is the credential. Raises `RemoteError`."""
+    """The node that an admission certifies. Its last document is the credential. Raises `RemoteError`."""
     certificates: dict[bytes, Certificate] = {}
     last = b""
     for raw in admission:

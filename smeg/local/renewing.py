@@ -7,22 +7,21 @@ off are not renewed: these nodes have half a term to come back.
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCertificate, Renewal, new_node
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
-from smeg.local.admins import Admins
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.membership.certificate_store import certificates
 from smeg.model.new_keys import LABEL as KEY_REQUEST
-from smeg.model.new_keys import SPEAKS, KeyRequest, read_request
+from smeg.model.new_keys import KeyRequest, read_request
 from smeg.schedule import Schedule
 from smeg.wire import Word, pack, unpack
 
@@ -62,19 +61,17 @@ def _names_right_keys(certificate: NodeCertificate, member: Member, request: Key
 
 
 class Renewing:
-    def __init__(self, directory: MemberDirectory, authority: Authority, admins: Admins) -> None:
+    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
         self._directory = directory
         self._authority = authority
-        self._admins = admins
         self._pending: dict[NodeKey, NodeCertificate] = {}
         """The certificates that were signed and that their nodes have not adopted yet."""
         self._key_requests: Mapping[NodeKey, bytes] = {}
         """The annexes in which members ask for another WireGuard key."""
         self._check_at = 0.0
-        self._knows_members = False
-        """Whether the members are known, which takes a moment after a start. Certificates for them must not be dropped
-        before."""
-        self._renews_from = math.inf
+        self._renews_from: float | None = None
+        """None until the members are known, which takes a moment after a start. Certificates for them must not be
+        dropped before."""
 
     def resume(self, annexes: Iterable[Annex]) -> None:
         """Continue to offer the certificates that this node offered before this start."""
@@ -87,25 +84,21 @@ class Renewing:
             if isinstance(certificate, NodeCertificate):
                 self._pending[certificate.key] = certificate
 
-    def update(self, message: m.AnnexesChanged) -> None:
-        requests = (each[KEY_REQUEST] for each in message.annexes.values() if KEY_REQUEST in each)
-        bodies = {request.node: request.body for request in requests if request.body}
-        if bodies != self._key_requests:
-            self._key_requests, self._check_at = bodies, 0.0
-
-    def signer_name(self) -> str:
-        """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
-        own, holders, everybody = self._directory.own, self._admins.holders(), self._directory.everybody()
-        signer = own if own in holders else self._admins.first_up()
-        found = everybody.get(signer) if signer is not None else None
-        if found is None:
-            names = ", ".join(everybody[node].record.name for node in holders if node in everybody)
-            hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
-            raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
-        if found.record.protocol < SPEAKS:
-            hint = "upgrade smeg-node there"
-            raise LocalError("old-version", f"{found.record.name} has to sign this, but runs an older version", hint)
-        return found.record.name
+    def update(self, message: Message, now: float) -> None:
+        match message:
+            case m.AnnexesChanged():
+                requests = (each[KEY_REQUEST] for each in message.annexes.values() if KEY_REQUEST in each)
+                bodies = {request.node: request.body for request in requests if request.body}
+                if bodies != self._key_requests:
+                    self._key_requests, self._check_at = bodies, 0.0
+            case m.DateChanged():
+                # More certificates may be about to end.
+                self._check_at = min(self._check_at, now)
+            case m.MembersChanged():
+                if self._renews_from is None:
+                    self._renews_from = now + STARTUP_GRACE
+                if self._pending:
+                    self._check_at = min(self._check_at, now + MIN_INTERVAL)
 
     def _key_request(self, member: Member) -> KeyRequest | None:
         """The valid request of a member for another WireGuard key, or for the end of its former one. None if there is
@@ -120,19 +113,9 @@ class Renewing:
             return None
         return request if request.is_proven(self._authority.mesh, member.certified) else None
 
-    def date_changed(self, now: float) -> None:
-        """Check now, because more certificates may be about to end."""
-        self._check_at = min(self._check_at, now)
-
-    def members_changed(self, now: float) -> None:
-        if not self._knows_members:
-            self._knows_members, self._renews_from = True, now + STARTUP_GRACE
-        if self._pending:
-            self._check_at = min(self._check_at, now + MIN_INTERVAL)
-
     def check(self, schedule: Schedule) -> bool:
         """Sign the certificates that are due, if it is time to check. Returns whether it was."""
-        if not self._knows_members or not schedule.is_due(self._check_at):
+        if self._renews_from is None or not schedule.is_due(self._check_at):
             return False
         now = schedule.now
         self._check_at = now + MAX_INTERVAL
@@ -168,7 +151,7 @@ class Renewing:
     def _responsibility(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are no admins."""
-        holders, first = self._admins.holders(), self._admins.first_up()
+        holders, first = self._directory.admin_nodes(), self._directory.first_admin_up()
         return lambda node: node == self._directory.own or (first == self._directory.own and node not in holders)
 
     def newest_grant(self, member: Member) -> Grant:
@@ -257,7 +240,7 @@ class Renewing:
         is_responsible_for = self._responsibility()
         due = [
             member
-            for member in self._directory.members()
+            for member in self._directory.members.values()
             if 2 * (member.certified.expires - wall) < until - wall
             and member.key not in self._pending
             and member.record.protocol > 1

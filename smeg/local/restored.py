@@ -10,19 +10,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from random import Random
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import Annex
-from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import Record, read_record
 from smeg.errors import Problem
 from smeg.local.contacts import introduce
-from smeg.local.progress import Progress
-from smeg.local.publishing import Publishing
+from smeg.local.context import MeshContext
 from smeg.local.record import resigned_far_ahead
-from smeg.local.saving import Purpose, Saving
+from smeg.local.saving import Purpose
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.restored import LABEL, REPLACED, body, restored_at
 from smeg.model.static_clients import LABEL as STATIC
@@ -37,16 +34,12 @@ INTRODUCE_TO = 2
 
 
 class Restored:
-    """`identity` is the secret key of `node`, which is this node."""
-
-    def __init__(
-        self, node: NodeKey, identity: Secret, progress: Progress, publishing: Publishing, saving: Saving
-    ) -> None:
-        self._node = node
-        self._identity = identity
-        self._progress = progress
-        self._publishing = publishing
-        self._saving = saving
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._node = context.directory.own
+        self._progress = context.progress
+        self._publishing = context.publishing
+        self._saving = context.saving
         self._record: Record | None = None
         """The newest record of this node that the members know."""
         self._annexes: Mapping[str, Annex] = {}
@@ -82,20 +75,20 @@ class Restored:
         """When the state of this node was restored last, as far as the members know."""
         return restored_at(self._annexes[LABEL].body) if LABEL in self._annexes else 0
 
-    def finish(self, random: Random, now: float) -> list[Message]:
-        """Take back the description and the devices that the others know, and publish from now on."""
-        advertisements, stored = self._publishing.advertisements, self._saving.stored
+    def finish(self, now: float) -> list[Message]:
+        """Take back the description and the static clients that the others know, and publish from now on."""
+        annexes, stored = self._publishing.annexes, self._saving.stored
         out: list[Message] = []
         if self._publishing.paused:
             self._publishing.paused = False
             writer, record = self._publishing.writer, self._publishing.record
             if self._record is not None and self._record.counter > record.counter:
                 record = self._record
-            resigned = resigned_far_ahead(record, self._identity, random)
+            resigned = resigned_far_ahead(record, self._context.keys.identity, self._context.random)
             writer.resume(read_record(resigned))
             writer.set_card(record.card)
             if EVICTED in self._annexes:
-                advertisements.evict(self._annexes[EVICTED].body)
+                annexes.set(EVICTED, self._annexes[EVICTED].body)
             stored = replace(
                 stored,
                 card=record.card,
@@ -106,7 +99,7 @@ class Restored:
             out = self._saving.save_files(
                 Purpose.RESTORED, stored, now, publish=(resigned.raw,), on_saved=self._introduce
             )
-        advertisements.restore(body(stored.restored))
+        annexes.set(LABEL, body(stored.restored))
         return out
 
     def _introduce(self, now: float) -> list[Message]:

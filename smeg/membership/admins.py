@@ -43,8 +43,6 @@ class AdminRemoval:
 
 
 class Admins:
-    __slots__ = ("_admin_changes", "_chain", "_current", "_current_from", "_removals", "_replica")
-
     def __init__(self, replica: Replica, chain: CertificateStore) -> None:
         self._replica = replica
         self._chain = chain
@@ -98,7 +96,9 @@ class Admins:
             if len(documents) == parts and isinstance(about, AdminCertificate) and isinstance(by, AdminCertificate):
                 first = min(documents, key=lambda change: change.part)
                 found.append(
-                    AdminRemoval(first, about.key, by, frozenset[bytes]().union(*(each.admitted for each in documents)))
+                    AdminRemoval(
+                        first, about.key, by, frozenset[bytes]().union(*(each.still_valid for each in documents))
+                    )
                 )
         return sorted(found, key=lambda removal: (_seniority(removal.by), removal.change.hash))
 

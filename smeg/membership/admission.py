@@ -33,7 +33,7 @@ BEHIND = 600
 _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 
-class Ended(RemoteError):
+class MembershipEnded(RemoteError):
     """An earlier membership of the node ended under this serial number or a later one. `remove` is the document that
     ended it."""
 
@@ -75,7 +75,7 @@ class Admission:
     def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
         """The payloads for a node that was admitted. They include its documents from an earlier membership, because its
         counter has to continue above theirs. They also include the rules, so that it lets nobody in without them."""
-        parts = (each for each in self._replica.evicts.values() if isinstance(each, SettingPart))
+        parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
         rules = dict.fromkeys(
             raw for each in parts if each.setting == SETTING for raw in self._chain.with_issuers(each)
         )
@@ -162,17 +162,19 @@ class Admission:
             )
 
     def _check_removes(self, certificate: NodeCertificate) -> None:
-        evicts, leave = self._replica.evictions(certificate.key), self._replica.leaves.get(certificate.key)
-        evict = max(evicts, key=lambda evict: evict.serial, default=None)
-        if evict is not None and evict.serial >= certificate.serial:
-            raise Ended(evict, "evicted", "this node was evicted", "ask an admin for a new invitation")
+        evictions, leave = self._replica.evictions(certificate.key), self._replica.leaves.get(certificate.key)
+        eviction = max(evictions, key=lambda each: each.serial, default=None)
+        if eviction is not None and eviction.serial >= certificate.serial:
+            raise MembershipEnded(eviction, "evicted", "this node was evicted", "ask an admin for a new invitation")
         if leave is not None and leave.serial > certificate.serial:
-            raise Ended(leave, "old-serial", "this certificate is older than one that has ended", "join again")
+            raise MembershipEnded(
+                leave, "old-serial", "this certificate is older than one that has ended", "join again"
+            )
 
 
 def refusal_payloads(error: RemoteError) -> list[bytes]:
     """The payloads for a node that was refused. From the document that ended an earlier membership, the node sees which
     serial number its certificate needs."""
     problem = error.problem
-    ended = [pack(Word.ADMITTED, [error.remove.raw])] if isinstance(error, Ended) else []
+    ended = [pack(Word.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
     return [*ended, pack(Word.REFUSED, [text.encode() for text in (problem.code, problem.message, problem.hint)])]

@@ -24,7 +24,7 @@ from smeg.documents.certificates import (
 from smeg.documents.keys import NodeKey
 from smeg.documents.packing import pack, unpack
 from smeg.documents.records import CertifiedNode, Record
-from smeg.documents.removes import Eviction, Remove
+from smeg.documents.removes import AdminDocument, Remove
 from smeg.documents.verifier import Verifier
 
 UNENDED = 12 * 3600
@@ -32,8 +32,6 @@ UNENDED = 12 * 3600
 
 
 class CertificateStore:
-    __slots__ = ("_certified_nodes", "_credentials", "_issuers", "_undrained", "_verifier", "mesh")
-
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self._verifier = verifier
@@ -76,22 +74,22 @@ class CertificateStore:
 
     @property
     def credentials(self) -> Map[bytes, CertifiedNode]:
-        """The standing that each credential proves, by the hash of the credential."""
+        """The certified nodes, by the hashes of their credentials."""
         return self._certified_nodes
 
     def credential_of(self, certificate: bytes) -> CertifiedNode | None:
-        """The standing that a countersignature of this node certificate proves, if there is one. Of several
-        countersignatures, the one with the lowest hash is used."""
+        """The node with this certificate, if a peer has countersigned it. Of several countersignatures, the one with
+        the lowest hash is used."""
         found = self._credentials.get(certificate)
         return None if found is None else self._certified_nodes[found]
 
     def users(self, invite: bytes) -> frozenset[NodeKey]:
         """All nodes that a peer has ever let in with this invite, as far as this store knows. Looks at all
         credentials."""
-        return frozenset(certified.node for certified in self.standings_by_invite(invite))
+        return frozenset(certified.node for certified in self.joined_with(invite))
 
-    def standings_by_invite(self, invite: bytes) -> Iterator[CertifiedNode]:
-        """The certified_nodes of the nodes that came in with this invite."""
+    def joined_with(self, invite: bytes) -> Iterator[CertifiedNode]:
+        """The nodes that joined with this invite, once for each of their credentials."""
         return (certified for certified in self._certified_nodes.values() if certified.joined_with == invite)
 
     def descendants(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
@@ -179,7 +177,7 @@ class CertificateStore:
         return list(undrained.values())
 
     def certified(self, credential: bytes) -> CertifiedNode | None:
-        """The standing that a credential proves, if the credential is stored."""
+        """The node that a credential admits, if the credential is stored."""
         return self._certified_nodes.get(credential)
 
     def lineage(self, credential: bytes) -> list[bytes]:
@@ -199,7 +197,7 @@ class CertificateStore:
 
     def with_issuers(self, statement: Record | Remove) -> list[bytes]:
         """The raw statement. If an admin signed it, the admin's certificate comes before it."""
-        issuers = self.lineage_of_certificate(statement.by) if isinstance(statement, Eviction) else []
+        issuers = self.lineage_of_certificate(statement.by) if isinstance(statement, AdminDocument) else []
         return [*issuers, statement.raw]
 
     def ancestry(self, credentials: Iterable[bytes]) -> list[bytes]:
@@ -256,7 +254,7 @@ class CertificateStore:
         self._undrained[certificate.document.hash] = certificate.document.raw
 
     def _store(self, certified: CertifiedNode, *certificates: Certificate) -> None:
-        """Store a standing. `certificates` are the node certificate and, if there is one, its countersignature."""
+        """Store a node. `certificates` are the node certificate and, if there is one, its countersignature."""
         packed = pack([certificate.document.raw for certificate in certificates], self.mesh, _values(certified))
         certified = replace(certified, packed=packed)
         self._certified_nodes = self._certified_nodes.set(certified.credential, certified)
@@ -274,7 +272,7 @@ def certificates(certified: CertifiedNode, mesh: str) -> tuple[bytes, ...]:
 
 
 def _values(certified: CertifiedNode) -> tuple[bytes, ...]:
-    """The values that both a standing and its certificates contain, in the order of the certificates' fields."""
+    """The values that both a `CertifiedNode` and its certificates contain, in the order of the certificates' fields."""
     own = (certified.invite or certified.admin, certified.node, certified.wireguard, certified.curve)
     return own if certified.parent is None else (*own, certified.certificate, certified.parent.credential)
 

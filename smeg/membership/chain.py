@@ -43,8 +43,6 @@ class MissingDocuments(RemoteError):
 
 
 class Chain(CertificateStore):
-    __slots__ = ("_awaiting_countersignature", "_credentials_per_invite", "displaced", "is_confirmed")
-
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         super().__init__(mesh, verifier)
         self._credentials_per_invite: Map[bytes, int] = Map()
@@ -53,7 +51,7 @@ class Chain(CertificateStore):
         """Node certificates that were verified while following a chain. Each one is stored only with its
         countersignature."""
         self.displaced: list[CertifiedNode] = []
-        """Standings that were dropped to make room for others, because their invite was used too often."""
+        """Credentials that were dropped to make room for others, because their invite was used too often."""
         self.is_confirmed: Callable[[NodeKey], bool] = lambda _: False
         """Whether an admin has confirmed a node. A confirmed node stays, whatever others do with its token."""
 
@@ -133,8 +131,7 @@ class Chain(CertificateStore):
         if not isinstance(invite, InviteCertificate):
             raise RemoteError("malformed", "the request to join has no invitation")
         if certificate.issuer not in self._issuers:
-            self.establish_issuer(invite.issuer, attached)
-            self._verify_and_store(invite)
+            self.establish_invite(certificate.issuer, attached)
         self._check_node(certificate, invite)
         return invite
 

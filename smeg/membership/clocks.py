@@ -6,7 +6,9 @@ others go on as before.
 
 from __future__ import annotations
 
+from smeg import messages as m
 from smeg.clock import APART, KEEP_RIGHT, difference, how_to_set
+from smeg.core import Message
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
@@ -28,20 +30,19 @@ def time_payload(wall: int) -> bytes:
 class Clocks:
     """In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
 
-    __slots__ = ("_ahead", "_wall_at_zero", "certain", "problem")
-
-    def __init__(self) -> None:
+    def __init__(self, mesh: str) -> None:
+        self._mesh = mesh
         self._ahead: dict[NodeKey, tuple[float, int]] = {}
         """By member: when it sent its time, and how many seconds this host's clock was ahead of it."""
         self._wall_at_zero = 0.0
         """The time on this host's clock when the monotonic clock was at 0."""
-        self.problem: Problem | None = None
-        self.certain = False
+        self._differs = False
+        self._certain = False
         """Whether more than one other member has sent its time."""
 
-    def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> bool:
-        """Compare this clock with the time that another member has sent. Returns whether a problem has begun or ended.
-        Raises `RemoteError`."""
+    def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> list[Message]:
+        """Compare this clock with the time that another member has sent. Returns the alarm if it begins, changes or
+        ends. Raises `RemoteError`."""
         (encoded,) = expect(items, _BYTES)
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
@@ -55,15 +56,17 @@ class Clocks:
         self._ahead = {
             node: each for node, each in [*self._ahead.items()][-MAX_SAMPLES:] if each[0] > now - SAMPLE_LIFETIME
         }
-        before = self.problem is not None
         ordered = sorted(each for _, each in self._ahead.values())
         low, high = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]
         # An even number of values has two in the middle. This clock is doubted only if more than half of the others
         # differ from it in the same direction.
         ahead = max(low, min(high, 0))
-        self.certain = len(ordered) > 1
-        self.problem = _differing(ahead, self.certain) if abs(ahead) > APART else None
-        return before != (self.problem is not None)
+        differed, was_certain = self._differs, self._certain
+        self._differs, self._certain = abs(ahead) > APART, len(ordered) > 1
+        if not self._differs:
+            return [m.AlarmOver(self._mesh, CODE)] if differed else []
+        is_new = not differed or self._certain != was_certain
+        return [m.Alarm(self._mesh, _differing(ahead, self._certain))] if is_new else []
 
 
 def _differing(ahead: int, certain: bool) -> Problem:

@@ -13,11 +13,20 @@ from hashlib import blake2b
 from typing import Any
 
 from smeg.documents.addresses import node_id
-from smeg.documents.admin_documents import LISTS, is_expiry
+from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate, NodeCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
-from smeg.documents.removes import AdminChange, Confirmation, Eviction, InviteEnd, SettingPart, history_list_key
+from smeg.documents.removes import (
+    HISTORY_LISTS,
+    AdminChange,
+    HistoryList,
+    InviteEnd,
+    LastingEviction,
+    NodeEviction,
+    SettingPart,
+    history_list_key,
+)
 from smeg.documents.signing import document_hash
 from smeg.membership.certificate_store import certificates
 from smeg.membership.ledger import Ledger
@@ -76,26 +85,23 @@ def _node_entries(ledger: Ledger) -> Iterator[Entry]:
 def _admin_entries(ledger: Ledger) -> Iterator[Entry]:
     """The entries for documents that admins and the root key have signed."""
     appointed = set()
-    for key, remove in ledger.replica.evicts.items():
-        by = ledger.chain.issuer(remove.by)
-        signer = by.key if by is not None else b""
-        if isinstance(remove, AdminChange):
-            about = ledger.chain.issuer(document_hash(remove.admin))
-            if about is None or remove.part:
-                # If an admin change has several documents, only the first one is an entry.
-                continue
-            appointed.update([about.key] if remove.appoints else [])
-            yield Entry(remove.at or about.serial, ADDED if remove.appoints else REMOVED, about.key, signer)
-        elif isinstance(remove, SettingPart):
-            if remove.setting == SETTING and not remove.part:
-                yield Entry(remove.at, RULES, signer, signer, f"version {remove.serial}")
-        elif isinstance(remove, InviteEnd):
-            invite = ledger.chain.issuer(remove.invite)
-            expired = isinstance(invite, InviteCertificate) and is_expiry(remove, invite)
-            detail = "it had expired" if expired else ""
-            yield Entry(remove.at, "token-cancelled", remove.invite[:PREFIX_BYTES], signer, detail)
-        elif not isinstance(remove, Confirmation) and not remove.lasts and not _is_list(remove, signer):
-            yield Entry(remove.at, "evicted", key, signer, remove.document.fields().text("reason", 4096, ""))
+    for document in ledger.replica.admin_documents.values():
+        by = ledger.chain.issuer(document.by)
+        at, signer = document.at, by.key if by is not None else b""
+        # Of a change with several parts, only the first one is an entry.
+        match document:
+            case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
+                appointed.update([about.key] if document.appoints else [])
+                yield Entry(at or about.serial, ADDED if document.appoints else REMOVED, about.key, signer)
+            case SettingPart(part=0) if document.setting == SETTING:
+                yield Entry(at, RULES, signer, signer, f"version {document.serial}")
+            case InviteEnd():
+                invite = ledger.chain.issuer(document.invite)
+                expired = isinstance(invite, InviteCertificate) and is_expiry(document, invite)
+                detail = "it had expired" if expired else ""
+                yield Entry(at, "token-cancelled", document.invite[:PREFIX_BYTES], signer, detail)
+            case NodeEviction() if not isinstance(document, LastingEviction):
+                yield Entry(at, "evicted", document.node, signer, document.document.fields().text("reason", 4096, ""))
     for admin in ledger.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
@@ -108,10 +114,6 @@ def _describe_grant(grant: Grant) -> str:
     return f"{grant.role.value}{exit_too}{''.join(f', {prefix}' for prefix in grant.prefixes)}"
 
 
-def _is_list(remove: Eviction, signer: bytes) -> bool:
-    return any(remove.node == history_list_key(signer, part) for part in range(1, LISTS + 1))
-
-
 def ids(found: Iterable[Entry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists. Changes are not listed: nobody can leave one out, because the record
     of the node names the new certificate. Changed rules are not either, because older versions do not know them."""
@@ -121,14 +123,11 @@ def ids(found: Iterable[Entry]) -> frozenset[bytes]:
 def lacking(ledger: Ledger, found: Iterable[Entry]) -> tuple[int, int]:
     """How many entries in the lists of the admins are missing here, and when the newest list was signed (0 if there is
     none)."""
-    listed, at = set[bytes](), 0
-    for admin in ledger.roster.admins():
-        for part in range(1, LISTS + 1):
-            known = ledger.replica.evicts.get(history_list_key(admin.key, part))
-            if known is not None:
-                listed |= known.admitted
-                at = max(at, known.at)
-    return len(listed - ids(found)), at
+    admins, documents = ledger.roster.admins(), ledger.replica.admin_documents
+    keys = (history_list_key(admin.key, part) for admin in admins for part in range(1, HISTORY_LISTS + 1))
+    lists = [each for each in map(documents.get, keys) if isinstance(each, HistoryList)]
+    listed = {entry for each in lists for entry in each.entries}
+    return len(listed - ids(found)), max((each.at for each in lists), default=0)
 
 
 def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
@@ -150,10 +149,10 @@ def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
 def documents(ledger: Ledger) -> list[bytes]:
     """All documents from which the history follows. Issuers' certificates come before what they issued."""
     replica = ledger.replica
-    evicts, leaves = replica.evicts.values(), replica.leaves.values()
+    of_admins, leaves = replica.admin_documents.values(), replica.leaves.values()
     roots = [record.credential for record in replica.records.values()]
-    roots += [evict.by for evict in evicts]
-    signed = [statement.raw for statement in (*replica.records.values(), *evicts, *leaves)]
+    roots += [document.by for document in of_admins]
+    signed = [statement.raw for statement in (*replica.records.values(), *of_admins, *leaves)]
     return [*ledger.chain.ancestry(roots), *signed]
 
 

@@ -24,8 +24,8 @@ from smeg.documents.certificates import (
     NodeCertificate,
 )
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import CertifiedNode, Record, deduplicate
-from smeg.documents.removes import AdminChange, Eviction, Leave, Remove
+from smeg.documents.records import CertifiedNode, Record
+from smeg.documents.removes import AdminChange, AdminDocument, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import Problem, RemoteError
@@ -45,11 +45,7 @@ ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 several others."""
 LATER = frozenset({"missing-documents", "no-credential", "unknown-node"})
 """The error codes of documents that may be accepted once other documents are known."""
-RECENT = 5.0
-MAX_RECENT = 256
-"""For so many seconds annexes are recognised by their bytes, and at most so many of them. In a flood each annex arrives
-about six times in a second."""
-MAX_PACES = 1024
+MAX_AUTHORS = 1024
 """authors whose recent rates are remembered."""
 DOUBLE_COUNTER = "double-counter"
 """The code of the alarm for a node that used one counter for two documents."""
@@ -79,22 +75,6 @@ class IntakeResult:
 
 
 class Intake:
-    __slots__ = (
-        "_admins",
-        "_alarmed",
-        "_annex_bytes",
-        "_annex_rates",
-        "_chain",
-        "_mesh",
-        "_now",
-        "_recent_annexes",
-        "_recent_until",
-        "_record_rates",
-        "_replica",
-        "_verifier",
-        "refused",
-    )
-
     def __init__(self, mesh: str, replica: Replica, chain: Chain, verifier: Verifier) -> None:
         self._mesh = mesh
         self._replica = replica
@@ -105,14 +85,12 @@ class Intake:
         """How many documents were refused, by error code."""
         self._alarmed: Map[NodeKey, int] = Map()
         """By node, the highest counter that was reported as used twice. Repetitions are not reported."""
-        self._record_rates = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_PACES)
+        self._record_rates = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
         """Rates by author. An honest author writes at most one record a second."""
-        self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_PACES)
-        self._annex_bytes = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_PACES)
+        self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
+        self._annex_bytes = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
         self._now: float | None = None
-        self._recent_annexes: set[bytes] = set()
-        """Raw annexes that count, or that did until a newer one came."""
-        self._recent_until = 0.0
+        """The time of the current `take`. None for documents from the disk or from this node, which have no rates."""
 
     def fork(self, replica: Replica, chain: Chain) -> Intake:
         """Make an intake for forks of its replica and chain. It begins with no refused documents and no rates of
@@ -129,17 +107,12 @@ class Intake:
         down.
         """
         self._now = now
-        if now is None or now >= self._recent_until:
-            self._recent_annexes.clear()
-            self._recent_until = (now or 0.0) + RECENT
         taken = IntakeResult()
         attached: dict[bytes, Certificate] = {}
         records: list[Record] = []
-        removes: list[Leave | Eviction] = []
+        removes: list[Leave | AdminDocument] = []
         annexes: list[Annex] = []
         for raw in documents:
-            if raw in self._recent_annexes:
-                continue
             try:
                 statement = self._verifier.read(raw)
                 check_mesh(statement, self._mesh)
@@ -149,7 +122,7 @@ class Intake:
             match statement:
                 case Record():
                     records.append(statement)
-                case Leave() | Eviction():
+                case Leave() | AdminDocument():
                     removes.append(statement)
                 case Annex():
                     annexes.append(statement)
@@ -247,7 +220,6 @@ class Intake:
         certified = self._chain.establish(record.credential, attached)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        deduplicate(record, certified)
         outcome = self._replica.add(record)
         if known is not None and self._now is not None:
             # The author's allowance is charged only after all checks. Otherwise others could use it up with forged
@@ -286,18 +258,14 @@ class Intake:
         record = self._replica.records.get(annex.node)
         if record is None:
             raise RemoteError("unknown-node", "the annex is from an unknown node")
-        outcome = self._replica.judge(annex)
-        if outcome in (Outcome.KNOWN, Outcome.OLDER):
-            if outcome is Outcome.KNOWN:
-                self._remember(annex)
+        if self._replica.judge(annex) in (Outcome.KNOWN, Outcome.OLDER):
             return
-        size = len(annex.raw)
-        rates = ((self._annex_rates, 1), (self._annex_bytes, size))
+        rates = ((self._annex_rates, 1), (self._annex_bytes, len(annex.raw)))
         if self._now is not None and not all(rate.holds(annex.node, self._now, amount) for rate, amount in rates):
             raise RemoteError("author-rate", "this author writes too many annexes")
         if not self._verifier.signed(annex, annex.node):
             raise RemoteError("bad-signature", "the annex is not signed by its node")
-        if self._has_ended(record, self._chain.establish(record.credential, attached)):
+        if self._replica.has_ended(self._chain.establish(record.credential, attached)):
             raise RemoteError("removed", "the annex is from a node that is no longer a member")
         outcome = self._replica.attach(annex)
         if self._now is not None:
@@ -307,41 +275,36 @@ class Intake:
         self._check_counter(outcome, annex, message, taken)
         if outcome in (Outcome.NEWER, Outcome.CONFLICT_TAKEN):
             taken.annexes.append(annex)
-            self._remember(annex)
-
-    def _remember(self, annex: Annex) -> None:
-        if self._now is None:
-            return
-        if len(self._recent_annexes) >= MAX_RECENT:
-            self._recent_annexes.clear()
-        self._recent_annexes.add(annex.raw)
 
     def _take_remove(
-        self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate], taken: IntakeResult
+        self, remove: Leave | AdminDocument, attached: Mapping[bytes, Certificate], taken: IntakeResult
     ) -> None:
         known = self._replica.known_remove(remove)
         if known is not None and known.hash == remove.hash:
             return
-        if not self._verifier.signed(remove, self._signer(remove, attached)):
+        signer = self._signer(remove, attached)
+        if not self._verifier.signed(remove, signer):
             raise RemoteError("bad-signature", "the removal is not signed by its author")
-        if isinstance(remove, Eviction) and not self._is_in_force(remove):
+        if isinstance(remove, AdminDocument):
+            remove = recognise_history_list(remove, signer)
+        if isinstance(remove, AdminDocument) and not self._is_in_force(remove):
             # Only documents from disk, or from this node itself, get here.
             self._replica.spare(remove)
         elif self._replica.remove(remove) is Outcome.NEWER:
             self._record_change(taken, remove, known)
             if isinstance(remove, AdminChange):
-                # Evicts by the removed admin may be void now. The evicts that they had replaced then count again.
-                for node in self._replica.reselect_evicts(self._is_in_force):
-                    taken.changed.setdefault(node, [])
-            about = remove.evicted if isinstance(remove, Eviction) else remove.node
-            record = self._replica.records.get(about)
-            certified = self._chain.certified(record.credential) if record is not None else None
-            if record is not None and certified is not None and self._has_ended(record, certified):
-                # A node whose membership has ended must not keep the room that its annexes take.
-                self._replica.forget(about)
-                self._recent_annexes.clear()
+                # Documents of the removed admin may be void now. Those that they had replaced then count again.
+                for key in self._replica.reselect(self._is_in_force):
+                    taken.changed.setdefault(key, [])
+            self._drop_annexes_if_ended(remove.subject if isinstance(remove, AdminDocument) else remove.node)
 
-    def _signer(self, remove: Leave | Eviction, attached: Mapping[bytes, Certificate]) -> bytes:
+    def _drop_annexes_if_ended(self, node: NodeKey) -> None:
+        record = self._replica.records.get(node)
+        certified = self._chain.certified(record.credential) if record is not None else None
+        if certified is not None and self._replica.has_ended(certified):
+            self._replica.forget(node)
+
+    def _signer(self, remove: Leave | AdminDocument, attached: Mapping[bytes, Certificate]) -> bytes:
         """The key that must have signed a remove. Raises `RemoteError` if nobody may sign it."""
         if isinstance(remove, Leave):
             if remove.node not in self._replica.records:
@@ -353,27 +316,18 @@ class Intake:
         elif remove.node != remove.expected_key(admin.key):
             raise RemoteError("malformed", "the removal is stored under the wrong key")
         elif self._now is not None and not self._is_in_force(remove):
-            raise RemoteError("admin-removed", "the eviction is by a node that is no longer an admin")
+            raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
         return admin.key
 
-    def _is_in_force(self, evict: Eviction) -> bool:
-        return isinstance(evict, AdminChange) or self._admins.is_in_force(evict.by, evict.hash)
+    def _is_in_force(self, document: AdminDocument) -> bool:
+        return isinstance(document, AdminChange) or self._admins.is_in_force(document.by, document.hash)
 
-    def _check_admin_change(self, remove: AdminChange, by: AdminCertificate) -> None:
+    def _check_admin_change(self, change: AdminChange, by: AdminCertificate) -> None:
         """Check that an admin change is about an admin, and store that admin's certificate."""
-        about = self._verifier.read(remove.admin)
-        if not isinstance(about, AdminCertificate) or not is_valid_admin_change(remove, about, by):
+        about = self._verifier.read(change.admin)
+        if not isinstance(about, AdminCertificate) or not is_valid_admin_change(change, about, by):
             raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self._chain.establish_issuer(about.document.hash, {about.document.hash: about})
-
-    def _has_ended(self, record: Record, certified: CertifiedNode) -> bool:
-        """Whether this membership of a node was ended by the node itself or by an admin."""
-        removes = (*self._replica.evictions(record.node), self._replica.leaves.get(record.node))
-        return any(
-            remove is not None
-            and (remove.covers(certified.serial, record.counter) or remove.ends_invite(certified.joined_with))
-            for remove in removes
-        )
 
     def _record_change(self, taken: IntakeResult, statement: Record | Remove, replaced: Record | Remove | None) -> None:
         taken.changed.setdefault(statement.node, []).append(statement)

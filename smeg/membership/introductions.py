@@ -47,8 +47,8 @@ def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wa
     """The payloads that show the nodes of these records why they are no members. `curve` is the sender's CURVE key."""
     documents: list[bytes] = []
     for record in records:
-        for eviction in ledger.roster.evictions_against(record.node, curve):
-            documents += ledger.chain.with_issuers(eviction)
+        for document in ledger.roster.documents_against(record.node, curve):
+            documents += ledger.chain.with_issuers(document)
         for witness in ledger.roster.proof_of_absence(record.node, wall):
             documents += [*ledger.chain.ancestry([witness.credential]), witness.raw]
     return list(chunks(Word.DOCUMENTS, list(dict.fromkeys(documents)))) if documents else []

@@ -12,8 +12,6 @@ from smeg.documents.records import CertifiedNode
 
 
 class KeyClaims:
-    __slots__ = ("_holders", "_shared")
-
     def __init__(self) -> None:
         self._holders: Map[bytes, NodeKey] = Map()
         """By key, the node that claims it. If there are several, any one of them."""
@@ -26,7 +24,7 @@ class KeyClaims:
         return made
 
     def move(self, node: NodeKey, before: CertifiedNode | None, now: CertifiedNode | None) -> set[NodeKey]:
-        """Note that a node has another standing than before, or none. Returns the nodes that share a key with it, or
+        """Note that a node has another certificate than before, or none. Returns the nodes that share a key with it, or
         did."""
         old, new = _keys(before), _keys(now)
         affected = set[NodeKey]()
@@ -42,7 +40,7 @@ class KeyClaims:
         return affected | self.rivals(now) if now is not None else affected
 
     def rivals(self, certified: CertifiedNode) -> set[NodeKey]:
-        """The other nodes that claim a key of this standing."""
+        """The other nodes that claim a key of this node."""
         if not self._shared:
             return set()
         return {node for key in _keys(certified) for node in self._shared.get(key, ())} - {certified.node}

@@ -18,8 +18,6 @@ from smeg.membership.roster import Roster
 
 
 class Ledger:
-    __slots__ = ("chain", "intake", "repair", "replica", "roster", "verifier")
-
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.verifier = verifier
         self.replica = Replica()

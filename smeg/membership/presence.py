@@ -40,8 +40,6 @@ FARTHEST = 256
 class Presence:
     """Decides by the documents of a mesh which members stay. It caches what it has read until the next `refresh`."""
 
-    __slots__ = ("_admins", "_cache", "_cache_key", "_chain", "_replica")
-
     def __init__(self, replica: Replica, chain: CertificateStore, admins: Admins) -> None:
         self._replica = replica
         self._chain = chain
@@ -106,8 +104,6 @@ class _Missed:
 class Sightings:
     """The days on which the nodes in `about` were seen or missed, by the records of a mesh. Records of `ignored` nodes
     do not count."""
-
-    __slots__ = ("_latest", "_missed", "_records", "_seen")
 
     def __init__(
         self, records: Mapping[NodeKey, Record], about: Collection[NodeKey], ignored: Collection[NodeKey] = ()

@@ -1,7 +1,7 @@
-"""The effects of leaves, evictions and removed admins: which memberships and invitations they end.
+"""The effects of evictions, ended invitations and removed admins on other nodes than the evicted ones.
 
-A node is *removed* if it has left or was evicted. It is *orphaned* if its admission is void, or that of a node in the
-chain that admitted it. `roster` makes its verdicts from this.
+A node is *orphaned* if its admission is void, or that of a node in the chain that admitted it. `roster` makes its
+verdicts from this.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode
-from smeg.documents.removes import Confirmation, Eviction
+from smeg.documents.removes import AdminDocument, Confirmation, Revocation
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
@@ -26,73 +26,64 @@ class Removals:
         self._chain = chain
         self._admins = admins
         self._admin_changes = replica.admin_changes
-        self._evicts: Map[NodeKey, Eviction] = Map()
-        """Like `_admin_changes`, as they were at the last `update`."""
+        self._applied: Map[NodeKey, AdminDocument] = Map()
+        """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that admins have confirmed."""
-        self._invite_ends: Map[bytes, frozenset[NodeKey]] = Map()
-        """By invite: the keys of the evicts that end it and list which of its other users stay."""
+        self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
+        """By invite and key: the revocations that end the invite for all users that they do not list."""
         self._orphan_cache: Map[bytes, bool] = Map()
 
     def copy_from(self, other: Removals) -> None:
         """Continue where the removals of a forked replica are."""
-        self._admin_changes, self._evicts, self._confirmed = other._admin_changes, other._evicts, other._confirmed
-        self._invite_ends, self._orphan_cache = other._invite_ends, other._orphan_cache
+        self._admin_changes, self._applied, self._confirmed = other._admin_changes, other._applied, other._confirmed
+        self._closing, self._orphan_cache = other._closing, other._orphan_cache
 
     def update(self, changed: Iterable[NodeKey]) -> set[NodeKey]:
         """The documents under these keys have changed in the replica. Returns the nodes that have to be judged
         again."""
-        affected: set[NodeKey] = set()
-        keys = [key for key in changed if self._replica.evicts.get(key) is not self._evicts.get(key)]
-        if keys:
-            affected |= self._apply_evicts(keys)
+        keys = [key for key in changed if self._replica.admin_documents.get(key) is not self._applied.get(key)]
+        affected = self._apply(keys) if keys else set()
         if self._admin_changes is not self._replica.admin_changes:
             # The admin in an admin change may have let in any node, and may have evicted any node.
             self._admin_changes = self._replica.admin_changes
             affected |= set(self._replica.records)
         return affected
 
-    def _apply_evicts(self, keys: list[NodeKey]) -> set[NodeKey]:
-        evicts = self._replica.evicts
-        old_and_new = [each[key] for each in (self._evicts, evicts) for key in keys if key in each]
-        affected = self._end_invites(keys) | {evict.evicted for evict in old_and_new}
+    def _apply(self, keys: list[NodeKey]) -> set[NodeKey]:
+        old = [self._applied[key] for key in keys if key in self._applied]
+        new = [self._replica.admin_documents[key] for key in keys if key in self._replica.admin_documents]
+        invites = set[bytes]()
+        for document in old:
+            self._applied = self._applied.delete(document.node)
+            if isinstance(document, Revocation) and document.closed:
+                invites.add(document.invite)
+                self._closing = self._closing.set(document.invite, self._closing[document.invite].delete(document.node))
+        for document in new:
+            self._applied = self._applied.set(document.node, document)
+            if isinstance(document, Revocation) and document.closed:
+                invites.add(document.invite)
+                others = self._closing.get(document.invite, Map())
+                self._closing = self._closing.set(document.invite, others.set(document.node, document))
         self._orphan_cache = Map()
-        for key in keys:
-            self._evicts = self._evicts.set(key, evicts[key]) if key in evicts else self._evicts.delete(key)
-        if any(isinstance(evict, Confirmation) for evict in old_and_new):
-            lists = (evict.admitted for evict in self._evicts.values() if isinstance(evict, Confirmation))
-            before, self._confirmed = self._confirmed, frozenset[bytes]().union(*lists)
-            differing = before ^ self._confirmed
-            affected |= {node for node in self._replica.records if node[:PREFIX_BYTES] in differing}
+        affected = {document.subject for document in (*old, *new)}.union(*map(self._chain.users, invites))
+        if any(isinstance(document, Confirmation) for document in (*old, *new)):
+            affected |= self._update_confirmed()
         # This includes all nodes that rest on an evicted countersigner, however far below. Nodes between them may have
         # no record.
         return affected | self._chain.descendants(affected)
 
-    def _end_invites(self, keys: Iterable[NodeKey]) -> set[NodeKey]:
-        """Note which invites are ended by new evicts. Returns all nodes that ever came in by these invites."""
-        invites: set[bytes] = set()
-        for key in keys:
-            before, after = self._evicts.get(key), self._replica.evicts.get(key)
-            if before is not None and before.closed:
-                invites.add(before.invite)
-                self._invite_ends = self._invite_ends.set(before.invite, self._invite_ends[before.invite] - {key})
-            if after is not None and after.closed:
-                invites.add(after.invite)
-                self._invite_ends = self._invite_ends.set(
-                    after.invite, self._invite_ends.get(after.invite, frozenset()) | {key}
-                )
-        return set().union(*map(self._chain.users, invites))
-
-    def is_removed(self, certified: CertifiedNode) -> bool:
-        """Whether a node has left under its present certificate, or was evicted."""
-        if any(evict.ends_invite(certified.joined_with) for evict in self._replica.evictions(certified.node)):
-            return True
-        return not self._replica.present(certified.node, lambda _: certified.serial)
+    def _update_confirmed(self) -> set[NodeKey]:
+        """Returns the nodes that are confirmed now and were not before, or the other way round."""
+        lists = (each.members for each in self._applied.values() if isinstance(each, Confirmation))
+        before, self._confirmed = self._confirmed, frozenset[bytes]().union(*lists)
+        differing = before ^ self._confirmed
+        return {node for node in self._replica.records if node[:PREFIX_BYTES] in differing}
 
     def is_orphaned(self, certified: CertifiedNode) -> bool:
-        """Whether a node, or any node on which it rests, was cut off by an evict or an admin change. The answer is kept
-        by credential until the next evict."""
-        if not self._replica.evicts:
+        """Whether a node, or any node on which it rests, was cut off by a revocation or an admin change. The answer is
+        cached until an admin signs anything."""
+        if not self._replica.admin_documents:
             return False
         unknown: list[CertifiedNode] = []
         orphaned = False
@@ -111,32 +102,33 @@ class Removals:
         """Whether the admission of a node is void, without regard to the nodes on which it rests. There are three
         reasons:
 
-        1. The admin that issued its invite or certificate was removed, and the admin change does not keep that
-        document.
-        2. An evict has ended its invite, and does not list the node as staying.
-        3. The peer that countersigned was evicted, and the evict does not list the node as staying.
+        1. The admin that issued its invite or certificate was removed, and that document does not stay valid.
+        2. Its invite was ended, and the node is not listed as staying.
+        3. The peer that countersigned was evicted, and the node is not listed as staying.
         """
-        if not self._admins.is_in_force(certified.admin, certified.invite or certified.certificate):
+        if not self._is_issuer_valid(certified):
             return True
-        if certified.invite is not None:
-            ended = self._invite_ends.get(certified.invite, ())
-            if any(self._shuts_out(self._replica.evicts[key], certified) for key in ended):
-                return True
+        if any(self._shuts_out(revocation, certified) for revocation in self._closing_invite_of(certified)):
+            return True
         above = certified.parent
         return above is not None and any(
-            certified.node[:PREFIX_BYTES] not in evict.admitted
-            for evict in self._replica.evictions(above.node)
-            if above.serial <= evict.serial or evict.ends_invite(above.joined_with)
+            eviction.ends(above) and not eviction.keeps(certified.node)
+            for eviction in self._replica.evictions(above.node)
         )
 
-    def _shuts_out(self, evict: Eviction, certified: CertifiedNode) -> bool:
-        """Whether an evict ends the invite of a node and does not let it stay. If the invite had expired, nodes that an
-        admin has confirmed stay all the same: the admin that lists the users may have forgotten some, after its disk
-        was restored."""
-        if not evict.shuts_out(certified):
+    def _is_issuer_valid(self, certified: CertifiedNode) -> bool:
+        return self._admins.is_in_force(certified.admin, certified.signed_by_admin)
+
+    def _closing_invite_of(self, certified: CertifiedNode) -> Iterable[Revocation]:
+        return self._closing.get(certified.invite, Map()).values() if certified.invite is not None else ()
+
+    def _shuts_out(self, revocation: Revocation, certified: CertifiedNode) -> bool:
+        """If an invite has only expired, nodes that an admin has confirmed stay even if they are not listed: the admin
+        that lists the users may have forgotten some, after its disk was restored."""
+        if not revocation.shuts_out(certified):
             return False
-        invite = self._chain.issuer(evict.invite)
-        expired = isinstance(invite, InviteCertificate) and is_expiry(evict, invite)
+        invite = self._chain.issuer(revocation.invite)
+        expired = isinstance(invite, InviteCertificate) and is_expiry(revocation, invite)
         return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
@@ -146,22 +138,20 @@ class Removals:
     def is_invite_void(self, invite: bytes) -> bool:
         """Whether an admin has ended an invite, or has evicted a node that had used it. The holder of its token would
         only come back under another name."""
-        evicts = self._replica.evicts
-        return any(evict.ends_invite(invite) for evict in evicts.values()) or any(
-            # An evict does not end an invite by which the node has come back later.
-            evict.serial >= certified.serial
-            for certified in (self._chain.standings_by_invite(invite) if evicts else ())
-            for evict in self._replica.evictions(certified.node)
+        documents = self._replica.admin_documents
+        return any(isinstance(each, Revocation) and each.invite == invite for each in documents.values()) or any(
+            # An eviction does not end an invite by which the node has come back later.
+            eviction.serial >= certified.serial
+            for certified in (self._chain.joined_with(invite) if documents else ())
+            for eviction in self._replica.evictions(certified.node)
         )
 
-    def against(self, certified: CertifiedNode) -> list[Eviction]:
-        """The evicts and admin changes that concern a node, or a node on which it rests."""
-        found: dict[NodeKey, Eviction] = {}
-        changes: Iterable[Eviction] = ()
+    def against(self, certified: CertifiedNode) -> list[AdminDocument]:
+        """The revocations and admin changes that concern a node, or a node on which it rests."""
+        found: dict[NodeKey, AdminDocument] = {}
+        changes: Iterable[AdminDocument] = ()
         for link in certified.with_ancestors():
-            ended = self._invite_ends.get(link.invite, ()) if link.invite is not None else ()
-            evicts = (*self._replica.evictions(link.node), *(self._replica.evicts[key] for key in ended))
-            found.update({evict.node: evict for evict in evicts})
-            if not self._admins.is_in_force(link.admin, link.invite or link.certificate):
+            found |= {each.node: each for each in (*self._replica.evictions(link.node), *self._closing_invite_of(link))}
+            if not self._is_issuer_valid(link):
                 changes = self._replica.admin_changes.values()
         return [*(found[key] for key in sorted(found)), *changes]

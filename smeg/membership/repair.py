@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.documents.records import Record
-from smeg.documents.removes import Eviction, Remove, SettingPart
+from smeg.documents.removes import AdminDocument, Remove, SettingPart
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT, LEAF, MAX_DEPTH
@@ -43,8 +43,6 @@ _LENGTH = 2
 
 class Repair:
     """The messages of repairs for one replica. All answers are lists of payloads, to be sent in this order."""
-
-    __slots__ = ("_chain", "_replica")
 
     def __init__(self, replica: Replica, chain: Chain) -> None:
         self._replica = replica
@@ -99,7 +97,7 @@ class Repair:
             yield bundle
         yield from ([setting.raw] for setting in settings)
         roots = dict.fromkeys(
-            s.credential if isinstance(s, Record) else s.by for s in statements if isinstance(s, Record | Eviction)
+            s.credential if isinstance(s, Record) else s.by for s in statements if isinstance(s, Record | AdminDocument)
         )
         records: defaultdict[bytes, list[Record]] = defaultdict(list)
         for record in (s for s in statements if isinstance(s, Record)):

@@ -1,11 +1,11 @@
 """The membership CRDT: an add set, a remove set, the annexes of nodes, and the vector clock that orders all of them.
 
-The *add set* maps each node to its newest record. The *remove set* maps it to its newest evict and its newest leave.
-These two are kept apart, so that nothing that an evicted node signs replaces the evict. An evict is also kept under a
-key of its own (`admin_documents.seal_lasting`), so that earlier evicts of the same node count, too. The *vector clock*
-maps each node to the counter of its record.
+The *add set* maps each node to its newest record. The *remove set* maps it to its newest eviction and its newest leave.
+These two are kept apart, so that nothing that an evicted node signs replaces the eviction. The other documents of
+admins are kept beside the evictions, each under a key of its own (`documents.removes`). The *vector clock* maps each
+node to the counter of its record.
 
-Merging takes the newest statement for each key, by total orders (`Record.order`, `Remove.order`). So it is commutative,
+Merging takes the newest statement for each key, by total orders (the `order` of each type). So it is commutative,
 associative and idempotent. Replicas that have seen the same statements are equal, in whatever order they saw them.
 
 The *annexes* map each node and label to the newest annex. Of each node the `MAX_ANNEXES` newest are kept, and none
@@ -14,8 +14,7 @@ are above it. Every floor that voids one of these voids the dropped one, too. So
 associative and idempotent, as long as the floor of a node never sinks. If a node lowers its floor, replicas become
 equal by repairing each other. The same is true for removed nodes, because `intake` drops their annexes.
 
-A node is present if it is in the add set and no remove covers its record. Nothing is verified here. Dead nodes are not
-removed: `smeg.liveness` decides who is alive.
+Nothing is verified here. Dead nodes are not removed: `smeg.liveness` decides who is alive.
 
 All maps are persistent: a fork shares them until one side changes, at a cost that hardly grows with their size.
 """
@@ -30,13 +29,10 @@ from immutables import Map
 
 from smeg.documents.annexes import MAX_AHEAD, MAX_ANNEXES, Annex, oldest
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_STEP, Record
-from smeg.documents.removes import AdminChange, Eviction, Leave, Remove
+from smeg.documents.records import MAX_STEP, CertifiedNode, Record
+from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
 from smeg.membership.range_digest import RangeDigest
-
-SerialOf = Callable[[Record], int]
-"""Returns the serial number of the certificate under which a record was written."""
 
 
 class Outcome(Enum):
@@ -55,34 +51,20 @@ class Outcome(Enum):
 
 
 class Replica:
-    __slots__ = (
-        "_digest",
-        "_dropped",
-        "_stale",
-        "admin_changes",
-        "annexes",
-        "evicts",
-        "lasting",
-        "leaves",
-        "records",
-        "spares",
-    )
-
     def __init__(self) -> None:
         self.records: Map[NodeKey, Record] = Map()
-        """The add set. Like `evicts` and `leaves` it has no particular order. Code that needs an order has to sort."""
-        self.evicts: Map[NodeKey, Eviction] = Map()
-        """Evictions, and all else that admins sign in their format, such as settings and rules."""
+        """The add set. Like all maps here, it has no particular order."""
         self.leaves: Map[NodeKey, Leave] = Map()
+        self.admin_documents: Map[NodeKey, AdminDocument] = Map()
         self.annexes: Map[NodeKey, Map[str, Annex]] = Map()
         """By node and label. Nodes without annexes have no entry."""
         self.admin_changes: Map[NodeKey, AdminChange] = Map()
-        """The evicts that are admin changes about admins."""
-        self.lasting: Map[NodeKey, frozenset[NodeKey]] = Map()
+        """A part of `admin_documents`."""
+        self.spares: Map[NodeKey, AdminDocument] = Map()
+        """If two admins have signed a document under one key, the one that does not count. It counts if the other one
+        becomes void. Spares are not in the digest."""
+        self._lasting_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
         """By evicted node: the keys under which its lasting evictions are kept."""
-        self.spares: Map[NodeKey, Eviction] = Map()
-        """If two admins have evicted a node, the evict that does not count. It counts if the other one becomes void.
-        Spares are not in the digest."""
         self._digest = RangeDigest()
         self._stale: dict[NodeKey, None] = {}
         """Nodes with changes that are not in the digest yet."""
@@ -91,9 +73,9 @@ class Replica:
     def fork(self) -> Replica:
         """Make another replica with the same content, which changes on its own."""
         made = Replica()
-        made.records, made.evicts, made.leaves = self.records, self.evicts, self.leaves
+        made.records, made.admin_documents, made.leaves = self.records, self.admin_documents, self.leaves
         made.annexes, made.admin_changes, made.spares = self.annexes, self.admin_changes, self.spares
-        made.lasting = self.lasting
+        made._lasting_keys = self._lasting_keys
         made._digest = self.digest.fork()
         return made
 
@@ -103,8 +85,8 @@ class Replica:
         collisions)."""
         if self._stale:
             # The digest is updated only now, because one message may bring many annexes of one node. Nodes of which
-            # nothing is known any more are dropped. One example is a node that was only known by an evict, and the
-            # admin had no right to that.
+            # nothing is known any more are dropped. One example is a node that was only known by an eviction that
+            # has become void.
             gone = {node for node in self._stale if not self._knows(node)}
             for node in self._stale:
                 if node not in gone:
@@ -138,66 +120,72 @@ class Replica:
         conflict = known is not None and known.counter == record.counter
         return Outcome.CONFLICT_TAKEN if conflict else Outcome.NEWER
 
-    def remove(self, remove: Leave | Eviction) -> Outcome:
+    def remove(self, remove: Leave | AdminDocument) -> Outcome:
         """Offer a remove to the remove set."""
         known = self.known_remove(remove)
-        if known is not None:
-            if remove.hash == known.hash:
-                return Outcome.KNOWN
-            if remove.order < known.order:
-                return Outcome.OLDER
+        if known is not None and remove.order <= known.order:
+            return Outcome.KNOWN if remove.hash == known.hash else Outcome.OLDER
         if isinstance(remove, Leave):
             self.leaves = self.leaves.set(remove.node, remove)
         else:
             self._index_lasting(remove)
-            replaced = self.evicts.get(remove.node)
-            self.evicts = self.evicts.set(remove.node, remove)
-            if replaced is not None and replaced.by != remove.by:
-                self.spare(replaced)
+            self.admin_documents = self.admin_documents.set(remove.node, remove)
+            if isinstance(known, AdminDocument) and known.by != remove.by:
+                self.spare(known)
             if isinstance(remove, AdminChange):
                 self.admin_changes = self.admin_changes.set(remove.node, remove)
         self._stale[remove.node] = None
         return Outcome.NEWER
 
-    def known_remove(self, remove: Leave | Eviction) -> Leave | Eviction | None:
+    def known_remove(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
         """The remove that counts here, and that this one could replace."""
-        return (self.leaves if isinstance(remove, Leave) else self.evicts).get(remove.node)
+        return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
-    def spare(self, evict: Eviction) -> None:
-        """Keep an evict that does not count now, but may count after an admin was removed."""
-        self._index_lasting(evict)
-        known = self.spares.get(evict.node)
-        if known is not None and known.hash != evict.hash:
+    def spare(self, document: AdminDocument) -> None:
+        """Keep a document that does not count now, but may count after an admin was removed."""
+        self._index_lasting(document)
+        known = self.spares.get(document.node)
+        if known is not None and known.hash != document.hash:
             self._dropped.append(known.hash)
-        self.spares = self.spares.set(evict.node, evict)
+        self.spares = self.spares.set(document.node, document)
 
-    def _index_lasting(self, evict: Eviction) -> None:
-        if evict.lasts:
-            known = self.lasting.get(evict.evicted, frozenset())
-            self.lasting = self.lasting.set(evict.evicted, known | {evict.node})
+    def _index_lasting(self, document: AdminDocument) -> None:
+        if document.subject != document.node:
+            known = self._lasting_keys.get(document.subject, frozenset())
+            self._lasting_keys = self._lasting_keys.set(document.subject, known | {document.node})
 
-    def evictions(self, node: NodeKey) -> list[Eviction]:
-        """All evicts of a node that count."""
-        if not self.evicts:
+    def evictions(self, node: NodeKey) -> list[NodeEviction]:
+        """All evictions of a node that count. A node that uses the key of another kind of document is evicted by that
+        document, because it is for older releases."""
+        if not self.admin_documents:
             return []
-        found = (self.evicts.get(key) for key in (node, *self.lasting.get(node, ())))
-        return [evict for evict in found if evict is not None]
+        keys = (key for key in (node, *self._lasting_keys.get(node, ())) if key in self.admin_documents)
+        found = (self.admin_documents[key] for key in keys)
+        return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in found]
 
-    def reselect_evicts(self, stands: Callable[[Eviction], bool]) -> list[NodeKey]:
-        """Let only those evicts count for which `stands` is true, and keep the others as spares. Returns the keys under
-        which another evict counts now, or none."""
+    def has_ended(self, certified: CertifiedNode) -> bool:
+        """Whether a node was evicted, or has left. `certified` belongs to its newest record."""
+        leave = self.leaves.get(certified.node)
+        if leave is not None and leave.covers(certified.serial, self.records[certified.node].counter):
+            return True
+        return any(eviction.ends(certified) for eviction in self.evictions(certified.node))
+
+    def reselect(self, is_valid: Callable[[AdminDocument], bool]) -> list[NodeKey]:
+        """Let only the valid documents of admins count, and keep the others as spares. Returns the keys under which
+        another document counts now, or none."""
         changed = []
-        for node in {*self.evicts, *self.spares}:
-            known = [held[node] for held in (self.evicts, self.spares) if node in held]
-            known.sort(key=lambda remove: (stands(remove), remove.order), reverse=True)
-            counts = known[0] if stands(known[0]) else None
-            if counts is self.evicts.get(node):
+        for key in {*self.admin_documents, *self.spares}:
+            current = self.admin_documents
+            known = [held[key] for held in (current, self.spares) if key in held]
+            known.sort(key=lambda document: (is_valid(document), document.order), reverse=True)
+            counts = known[0] if is_valid(known[0]) else None
+            if counts is current.get(key):
                 continue
-            self.evicts = self.evicts.delete(node) if counts is None else self.evicts.set(node, counts)
+            self.admin_documents = current.delete(key) if counts is None else current.set(key, counts)
             left = known if counts is None else known[1:]
-            self.spares = self.spares.set(node, left[0]) if left else self.spares.delete(node)
-            self._stale[node] = None
-            changed.append(node)
+            self.spares = self.spares.set(key, left[0]) if left else self.spares.delete(key)
+            self._stale[key] = None
+            changed.append(key)
         return changed
 
     def judge(self, annex: Annex) -> Outcome:
@@ -274,27 +262,9 @@ class Replica:
             kept = left.finish()
         self.annexes = self.annexes.set(record.node, kept) if kept else self.annexes.delete(record.node)
 
-    def merge(self, other: Replica) -> None:
-        """Take over everything that is newer in another replica."""
-        for record in other.records.values():
-            self.add(record)
-        for remove in (*other.evicts.values(), *other.leaves.values()):
-            self.remove(remove)
-        for node in other.annexes:
-            for annex in other.sorted_annexes(node):
-                self.attach(annex)
-
-    def present(self, node: NodeKey, serial_of: SerialOf) -> bool:
-        """Whether the node is in the add set and no remove covers its record."""
-        record = self.records.get(node)
-        if record is None:
-            return False
-        removes = (*self.evictions(node), self.leaves.get(node))
-        return not any(remove is not None and remove.covers(serial_of(record), record.counter) for remove in removes)
-
     def statements(self, node: NodeKey) -> list[Record | Remove]:
-        """The statements about a node, without annexes: its record, its evict, its leave."""
-        kinds: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.evicts, self.leaves)
+        """The statements about a node, without annexes: its record, its eviction, its leave."""
+        kinds: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.admin_documents, self.leaves)
         return [held[node] for held in kinds if node in held]
 
     def sorted_annexes(self, node: NodeKey) -> list[Annex]:
@@ -311,27 +281,21 @@ class Replica:
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Replica):
             return NotImplemented
-        pairs = ((self.records, other.records), (self.evicts, other.evicts), (self.leaves, other.leaves))
-        same = all(_hashes(mine) == _hashes(theirs) for mine, theirs in pairs)
-        return same and _all_hashes(self.annexes) == _all_hashes(other.annexes)
+        return self._hashes() == other._hashes()
 
     __hash__ = None  # type: ignore[assignment]
 
+    def _hashes(self) -> set[bytes]:
+        annexes = {annex.hash for held in self.annexes.values() for annex in held.values()}
+        return annexes | {statement.hash for node in self for statement in self.statements(node)}
+
     def _knows(self, node: NodeKey) -> bool:
-        return any(node in held for held in (self.records, self.evicts, self.leaves, self.annexes))
+        return any(node in held for held in (self.records, self.admin_documents, self.leaves, self.annexes))
 
     def _digest_of(self, node: NodeKey) -> bytes:
         hashes = b"".join(statement.hash for statement in self.statements(node))
-        marks = bytes([node in self.records, node in self.evicts, node in self.leaves])
+        marks = bytes([node in self.records, node in self.admin_documents, node in self.leaves])
         annexes = self.annexes.get(node)
         if annexes:
             hashes += blake2b(b"".join(sorted(annex.hash for annex in annexes.values())), digest_size=32).digest()
         return blake2b(marks + hashes, digest_size=8).digest()
-
-
-def _all_hashes(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, frozenset[bytes]]:
-    return {node: frozenset(annex.hash for annex in held.values()) for node, held in annexes.items()}
-
-
-def _hashes(statements: Mapping[NodeKey, Record | Remove]) -> dict[NodeKey, bytes]:
-    return {node: statement.hash for node, statement in statements.items()}

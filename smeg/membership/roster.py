@@ -3,8 +3,8 @@ not, why.
 
 The answer depends only on the replica, the certificates and, for expiry, the wall clock. So nodes with equal replicas
 agree. After a change only the nodes that it concerns are judged again, because a mesh has thousands of members and most
-changes concern one. The maps are persistent, so a fork shares them until one side changes. `removals` applies leaves
-and evictions, and `presence` decides which members stay although their certificates have ended.
+changes concern one. The maps are persistent, so a fork shares them until one side changes. `removals` finds the nodes
+that an eviction takes with it, and `presence` decides which members stay although their certificates have ended.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, NodeCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
-from smeg.documents.removes import Action, Eviction
+from smeg.documents.removes import Action, AdminDocument
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.key_claims import KeyClaims
@@ -34,7 +34,7 @@ class Verdict(Enum):
     MEMBER = "member"
     UNKNOWN = "unknown"
     REMOVED = "removed"
-    """A leave or an evict covers its record."""
+    """It has left, or was evicted."""
     ORPHANED = "orphaned"
     """Its own admission, or that of a node on which it rests, is void. Either the peer that let the node in was
     evicted, or another node with the same invite was, or the admin was removed."""
@@ -59,8 +59,7 @@ class Roster:
         everything is new."""
         self._quarantined = Members()
         self._others: Map[NodeKey, CertifiedNode] = Map()
-        """The certified_nodes by which all other nodes were judged: those that are neither members nor in
-        quarantine."""
+        """The nodes that are neither members nor in quarantine, as they were certified when they were judged."""
         self._ousted: Map[NodeKey, None] = Map()
         """Nodes that were evicted or orphaned. They do not count as users of their invites."""
         self._uses: Map[bytes, int] = Map()
@@ -157,7 +156,7 @@ class Roster:
         certified = self._certified(node)
         if certified is None:
             return Verdict.UNKNOWN
-        if self.removals.is_removed(certified):
+        if self._replica.has_ended(certified):
             return Verdict.REMOVED
         if self.removals.is_orphaned(certified):
             return Verdict.ORPHANED
@@ -167,9 +166,9 @@ class Roster:
             return Verdict.QUARANTINED
         return Verdict.MEMBER if certified.expires > wall or self._presence.stays(certified, wall) else Verdict.EXPIRED
 
-    def evictions_against(self, node: NodeKey, curve: bytes) -> list[Eviction]:
-        """The evicts and admin changes because of which the node with this CURVE key is no member. Empty if it is a
-        member, or has left."""
+    def documents_against(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
+        """The documents of admins because of which the node with this CURVE key is no member. Empty if it is a member,
+        or has left."""
         certified = self._certified(node)
         if certified is None or certified.curve != curve or self.get(node) is not None:
             return []
@@ -216,10 +215,10 @@ class Roster:
         rivals = self._claims.rivals(certified)
         if not rivals or self._proven(certified):
             return False
-        certified_nodes = (found for rival in rivals if (found := self._certified(rival)) is not None)
+        others = (found for rival in rivals if (found := self._certified(rival)) is not None)
         return any(
-            not self.removals.is_removed(rival) and not self.removals.is_orphaned(rival) and self._proven(rival)
-            for rival in certified_nodes
+            not self._replica.has_ended(rival) and not self.removals.is_orphaned(rival) and self._proven(rival)
+            for rival in others
         )
 
     def _proven(self, certified: CertifiedNode) -> bool:
@@ -232,8 +231,8 @@ class Roster:
             return set()
         self._overdrawn_before ^= frozenset({invite})
         known = (*self.members.values(), *self._quarantined.values())
-        certified_nodes = (*(member.certified for member in known), *self._others.values())
-        return {certified.node for certified in certified_nodes if certified.invite == invite}
+        everybody = (*(member.certified for member in known), *self._others.values())
+        return {certified.node for certified in everybody if certified.invite == invite}
 
     def _last_certified(self, node: NodeKey) -> CertifiedNode | None:
         known = self.get(node) or self._quarantined.get(node)

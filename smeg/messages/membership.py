@@ -9,7 +9,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.errors import Problem
 from smeg.messages.people import Reply
 from smeg.model.members import Members
@@ -42,10 +42,14 @@ class AuthorityChanged:
     """All certificates that can admit others, by hash."""
     admins: tuple[AdminCertificate, ...]
     """All admins, beginning with the one that has been an admin for longest."""
-    evicts: Mapping[NodeKey, Eviction]
-    """All evictions, and all other documents of admins in that form: see `documents.removes`."""
+    admin_documents: Mapping[NodeKey, AdminDocument]
+    """Evictions, settings and all else that admins have signed: see `documents.removes`."""
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
+
+    @property
+    def evicts(self) -> Mapping[NodeKey, AdminDocument]:
+        return self.admin_documents
 
 
 @dataclass(frozen=True, slots=True)

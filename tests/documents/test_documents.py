@@ -221,7 +221,7 @@ def test_the_largest_evict_is_read_and_fits_into_a_gossip_message() -> None:
     admitted = frozenset(index.to_bytes(8, "big") for index in range(MAX_ADMITTED))
     document = seal_evict(MESH.id, GUEST.key, 1, MESH.admin, MESH.admin_seed, admitted, "r" * 200)
     assert len(document.raw) <= MAX_REMOVE
-    assert read_remove(read(document.raw)).admitted == admitted
+    assert read_remove(read(document.raw)).staying == admitted
 
 
 def test_the_cache_of_the_verifier_is_bounded_in_number_and_bytes() -> None:

@@ -15,7 +15,6 @@ from smeg.documents.annexes import read_annex
 from smeg.documents.certificates import Grant, Role
 from smeg.documents.keys import node_key
 from smeg.errors import LocalError
-from smeg.local.admins import Admins
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.local.granting import changed_grant
@@ -109,9 +108,9 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     stored = StoredMesh(mesh.id, "home", root, "wg0", 51820, admin.wireguard, papers, admin_seed=mesh.admin_seed)
 
     def started() -> tuple[MemberDirectory, Renewing]:
-        neighbours = MemberDirectory(admin.key, "home")
+        directory = MemberDirectory(admin.key, "home")
         authority = Authority(stored, VERIFIER, lambda count: secret("entropy").reveal()[:count], lambda: WALL)
-        return neighbours, Renewing(neighbours, authority, Admins(neighbours, authority))
+        return directory, Renewing(directory, authority)
 
     def offered(renewing: Renewing, now: float) -> bytes | None:
         return renewing.annex_body() if renewing.check(Schedule(now)) else None
@@ -120,18 +119,18 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
     members = m.MembersChanged(mesh.id, 1, desk.members)
-    neighbours, renewing = started()
-    neighbours.update(members)
-    renewing.members_changed(0.0)
+    directory, renewing = started()
+    directory.update(members)
+    renewing.update(members, 0.0)
     renewing.offer(member, as_exit)
     said = offered(renewing, 0.0)
     assert said
 
-    neighbours, renewing = started()
+    directory, renewing = started()
     renewing.resume([read_annex(admin.annex(LABEL, body=said))])
     assert offered(renewing, 0.0) is None
-    neighbours.update(members)
-    renewing.members_changed(1.0)
+    directory.update(members)
+    renewing.update(members, 1.0)
     assert offered(renewing, 2.0) == said
     assert renewing.newest_grant(member) == as_exit
     # The peer may have taken the first certificate already. So it needs the second one, although that only restores its
@@ -144,10 +143,10 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     # After a crash, both annexes may be on disk, in any order.
     both = [read_annex(admin.annex(LABEL, counter, body)) for counter, body in ((1, said), (2, newer))]
     for annexes in (both, both[::-1]):
-        neighbours, renewing = started()
+        directory, renewing = started()
         renewing.resume(annexes)
-        neighbours.update(members)
-        renewing.members_changed(0.0)
+        directory.update(members)
+        renewing.update(members, 0.0)
         assert offered(renewing, 1.0) == newer
 
 

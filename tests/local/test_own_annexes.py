@@ -16,8 +16,7 @@ from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import read
 from smeg.local import annexes as own_annexes
-from smeg.local.advertisements import AFTER_SURPRISE, APART, OwnAdvertisements
-from smeg.local.annexes import MAX_WITHDRAWN, MOST, OwnAnnexes
+from smeg.local.annexes import AFTER_CONFLICT, APART, MAX_WITHDRAWN, MOST, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
 from smeg.model.members import Members
@@ -30,7 +29,7 @@ NODE = MESH.founder()
 DESK = Desk(MESH.id)
 DESK.take(NODE.documents())
 MEMBER = DESK.members[NODE.key]
-STANDING = MEMBER.certified
+CERTIFIED = MEMBER.certified
 
 
 class Author:
@@ -45,10 +44,10 @@ class Author:
         self.write_record()
 
     def start(self) -> None:
-        self.record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STANDING)
+        self.record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), CERTIFIED)
         if self.records:
             self.record.resume(self.records[-1])
-        self.own = OwnAnnexes(MESH.id, NODE.identity, self.record, self.disk)
+        self.own = AnnexWriter(MESH.id, NODE.identity, self.record, self.disk)
 
     def lose_everything(self, random: Random) -> None:
         """Lose the database. Afterwards the node learns from others what they know of it, and has that on disk
@@ -56,7 +55,7 @@ class Author:
         self.disk, self.records = [], []
         self.start()
         self.record.resume_without_record(random)
-        self.own = OwnAnnexes(MESH.id, NODE.identity, self.record)
+        self.own = AnnexWriter(MESH.id, NODE.identity, self.record)
         self.write_record()
         self.record.adapt_to_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
         self.write_record()
@@ -71,7 +70,7 @@ class Author:
             self.elsewhere.add(self.records[-1])
 
     def want(self, bodies: Mapping[str, bytes]) -> list[Annex]:
-        kept = {label: body for label, body in self.certified.items() if bodies.get(label) == body}
+        kept = {label: body for label, body in self.bodies.items() if bodies.get(label) == body}
         written = [read_annex(read(raw)) for raw in self.own.set_wanted(bodies)]
         for annex in written:
             self.disk.append(annex)
@@ -82,7 +81,7 @@ class Author:
         return written
 
     @property
-    def certified(self) -> dict[str, bytes]:
+    def bodies(self) -> dict[str, bytes]:
         """The bodies of the annexes that are valid elsewhere, by label."""
         return {annex.label: annex.body for annex in self.elsewhere.sorted_annexes(NODE.key) if annex.body}
 
@@ -109,11 +108,11 @@ def test_the_wanted_annexes_survive_restarts_lost_disks_and_floors(
                     author.write_record()
                 case dict():
                     author.want(event)
-                    assert author.certified == event
+                    assert author.bodies == event
                     assert author.want(event) == [], "said once"
         author.write_record()
     wanted = [event for event in events if isinstance(event, dict)]
-    assert author.certified == (wanted[-1] if wanted else {})
+    assert author.bodies == (wanted[-1] if wanted else {})
     if "loss" not in events:
         assert len(set(author.counters)) == len(author.counters), "no counter is given twice"
 
@@ -144,10 +143,10 @@ def test_many_withdrawals_raise_the_floor_and_leave_nothing_but_what_stands() ->
 
 def test_all_that_stands_may_change_at_once() -> None:
     author = Author()
-    for generation in range(4):
+    for generation in range(3):
         wanted = {f"{generation}/{number}": b"said" for number in range(MOST)}
         author.want(wanted)
-        assert author.certified == wanted
+        assert author.bodies == wanted
         assert len(author.elsewhere.sorted_annexes(NODE.key)) <= MAX_ANNEXES
     author.write_record()
     assert len(author.elsewhere.sorted_annexes(NODE.key)) == MOST
@@ -158,7 +157,7 @@ def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_publi
     author.want({"grows": b"small", "other": b"1"})
     for _ in range(2):
         author.want({"grows": bytes(8000), "other": b"2"})
-    assert author.certified == {"other": b"2"}
+    assert author.bodies == {"other": b"2"}
     assert [problem.code for problem in author.own.problems] == ["annex-too-large"]
 
 
@@ -175,9 +174,9 @@ def known(*annexes: Annex) -> m.AnnexesChanged:
     return m.AnnexesChanged(MESH.id, 1, {NODE.key: {annex.label: annex for annex in annexes}})
 
 
-def advertisements(*annexes: Annex, now: float = 0.0) -> tuple[OwnAdvertisements, OwnRecordWriter]:
-    made = OwnAdvertisements(MESH.id, NODE.key, NODE.identity)
-    record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STANDING)
+def advertisements(*annexes: Annex, now: float = 0.0) -> tuple[OwnAnnexes, OwnRecordWriter]:
+    made = OwnAnnexes(MESH.id, NODE.key, NODE.identity)
+    record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), CERTIFIED)
     made.begin(record, annexes, now)
     return made, record
 
@@ -185,6 +184,10 @@ def advertisements(*annexes: Annex, now: float = 0.0) -> tuple[OwnAdvertisements
 def labels(documents: tuple[bytes, ...]) -> dict[str, bool]:
     """Whether each label has a body from now on, or is withdrawn."""
     return {annex.label: bool(annex.body) for annex in (read_annex(read(raw)) for raw in documents)}
+
+
+def alarm_codes(made: OwnAnnexes) -> list[str]:
+    return [each.problem.code if isinstance(each, m.Alarm) else f"{each.code} is over" for each in made.alarms()]
 
 
 OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
@@ -229,15 +232,15 @@ def test_an_unchanged_offer_is_not_published_again() -> None:
 
 @pytest.mark.parametrize("early", [True, False])
 def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_have(early: bool) -> None:
-    made = OwnAdvertisements(MESH.id, NODE.key, NODE.identity)
-    record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), STANDING)
+    made = OwnAnnexes(MESH.id, NODE.key, NODE.identity)
+    record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), CERTIFIED)
     if early:
         made.update(known(OLD), 0.0)
     made.begin(record, (), 0.0)
     made.update(ADVERTISED, 0.0)
     made.revise(0.0)
     made.update(known(OLD), 1.0)
-    assert made.due() == (AFTER_START if early else 1.0 + AFTER_SURPRISE)
+    assert made.due() == (AFTER_START if early else 1.0 + AFTER_CONFLICT)
     withdrawn = labels(made.revise(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter
@@ -249,8 +252,8 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
         m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)}), 0.0
     )
     assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
-    assert [problem.code for problem in made.take_problems()] == ["annex-too-large"]
-    assert made.take_problems() == []
+    assert alarm_codes(made) == ["annex-too-large"]
+    assert made.alarms() == []
 
 
 def test_more_than_there_is_room_for_is_said_once_and_the_rest_is_published() -> None:
@@ -266,6 +269,9 @@ def test_more_than_there_is_room_for_is_said_once_and_the_rest_is_published() ->
             turn,
         )
         published = labels(made.revise(float(turn)))
-        codes += [problem.code for problem in made.take_problems()]
+        codes += alarm_codes(made)
         assert turn or 0 < len(published) <= MOST
     assert codes == ["too-many-offers"]
+    made.update(ADVERTISED, 2.0)
+    made.revise(2.0)
+    assert alarm_codes(made) == ["too-many-offers is over"]

@@ -13,8 +13,8 @@ from smeg.documents.admin_documents import root_certificate, seal_admin_change, 
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_ADMITTED
-from smeg.documents.removes import seal_evict
-from smeg.documents.signing import encode
+from smeg.documents.removes import admin_fields, seal_evict
+from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
 from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh, remove_of
@@ -138,11 +138,11 @@ def test_an_evict_counts_again_when_its_admin_does() -> None:
     made = Replica()
     for evict in (remove_of(document) for document in EVICTS[:2]):
         made.remove(evict)
-    first = made.evicts[VICTIM.key]
-    assert made.reselect_evicts(lambda evict: evict is not first) == [VICTIM.key]
-    assert made.evicts[VICTIM.key] is not first
-    assert made.reselect_evicts(lambda evict: True) == [VICTIM.key]
-    assert made.evicts[VICTIM.key] is first
+    first = made.admin_documents[VICTIM.key]
+    assert made.reselect(lambda evict: evict is not first) == [VICTIM.key]
+    assert made.admin_documents[VICTIM.key] is not first
+    assert made.reselect(lambda evict: True) == [VICTIM.key]
+    assert made.admin_documents[VICTIM.key] is first
 
 
 def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_from_the_disk() -> None:
@@ -151,7 +151,7 @@ def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_f
     for evict in evicts:
         made.remove(evict)
     made.spare(evicts[1])
-    assert made.evicts[VICTIM.key] is evicts[2]
+    assert made.admin_documents[VICTIM.key] is evicts[2]
     assert made.spares[VICTIM.key] is evicts[1]
     assert made.drain() == [evicts[0].hash]
 
@@ -186,7 +186,7 @@ def test_no_admin_can_replace_or_forge_what_another_says_about_admins() -> None:
     stand_in = seal_evict(MESH.id, place, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
     desk.take([forged.raw, stand_in.raw])
     assert desk.replica.admin_changes is known
-    assert desk.replica.evicts == known
+    assert desk.replica.admin_documents == known
     assert admins(desk) == keys(FIRST, THIRD)
 
 
@@ -194,13 +194,14 @@ def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> Non
     evict = remove_of(FIRST.lasting_evict(VICTIM))
     signer = SECOND.admin, SECOND.admin_seed, frozenset[bytes](), ""
     plain = seal_evict(MESH.id, evict.node, 99, *signer)
-    forged = seal_evict(MESH.id, evict.node, 99, *signer, more={"evicted": encode(VICTIM.key)})
+    fields = {"evicted": encode(VICTIM.key), **admin_fields(evict.node, 99, SECOND.admin)}
+    forged = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
     for documents in permutations([evict.raw, plain.raw, forged.raw]):
         desk = Desk(MESH.id)
         desk.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
         for raw in documents:
             desk.take([raw])
-        assert dict(desk.replica.evicts) == {evict.node: evict}
+        assert dict(desk.replica.admin_documents) == {evict.node: evict}
         assert set(desk.members) == {FOUNDER.key}
 
 

@@ -13,7 +13,7 @@ from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
 from smeg.documents.keys import Secret, possession, x25519_public
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
-from smeg.membership.admission import Admission, Ended
+from smeg.membership.admission import Admission, MembershipEnded
 from tests.builders import DAY, VERIFIER, WALL, Desk, Invite, MadeMesh, Node, grant, secret
 
 MESH = MadeMesh("admission")
@@ -210,7 +210,7 @@ def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
     for order in permutations(MESH.lasting_evict(stay).raw for stay in stays):
         made = desk()
         made.take([MESH.admin.raw, *order])
-        with pytest.raises(Ended) as refused:
+        with pytest.raises(MembershipEnded) as refused:
             made.admission(FOUNDER).countersign(*Guest(serial=3).request())
         assert refused.value.remove.serial == 4
 

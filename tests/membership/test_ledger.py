@@ -9,7 +9,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.membership.intake import MAX_PACES
+from smeg.membership.intake import MAX_AUTHORS
 from smeg.membership.ledger import Ledger
 from smeg.membership.roster import Roster
 from smeg.wire import MAX_PAYLOAD, unpack
@@ -149,7 +149,7 @@ def test_how_much_an_author_sent_is_remembered_for_some_and_not_for_long() -> No
     paces = made.intake._record_rates
     assert len(paces) == 0, "what is new is not too fast"
     made.intake.take([author.record(2).raw for author in authors], 0.0)
-    assert len(paces) == 40 <= MAX_PACES
+    assert len(paces) == 40 <= MAX_AUTHORS
     made.intake.take([FOUNDER.record(1).raw, authors[0].record(3).raw], 10.0)
     made.intake.take([FOUNDER.record(2).raw], 20.0)
     assert len(paces) == 1, "that of who came last"

@@ -1,10 +1,7 @@
-"""The membership core: which documents it passes on and to which members, with which members it compares its replica,
-and how much a member can request from it."""
+"""The membership core: which documents it stores, announces and passes on, and how much a member can request."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Sequence
 from random import Random
 from typing import TypeVar
 
@@ -13,55 +10,26 @@ import pytest
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import seal_annex
-from smeg.documents.keys import NodeKey, x25519_public
+from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord, read_record
-from smeg.documents.signing import Document
 from smeg.membership import core as membership
-from smeg.membership.core import ALARM_LASTS, Membership, presentation
+from smeg.membership.core import ALARM_LASTS, Membership
+from smeg.membership.introductions import presentation
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
 from smeg.wire import Word, pack, unpack
-from tests.builders import VERIFIER, WALL, MadeMesh, Node, grant
+from tests.builders import VERIFIER, WALL, Node, grant
+from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received, spread
 
 A = TypeVar("A")
-MESH = MadeMesh("membership")
-ROOT = Word.ROOT.value
-OWN, TALKER, *OTHERS = (MESH.founder(f"member {number}") for number in range(12))
-
-
-def core(
-    reverse: bool = False,
-    own: Node = OWN,
-    known: Iterable[Node] = (OWN, TALKER, *OTHERS),
-    kind: type[Membership] = Membership,
-    interval: float = 1e6,
-) -> Membership:
-    documents = [raw for node in known for raw in node.documents()]
-    made = kind(
-        MESH.id,
-        own.key,
-        own.identity,
-        own.curve,
-        Ledger(MESH.id, VERIFIER),
-        Random(own.label),
-        lambda: WALL,
-        interval,
-        tuple(dict.fromkeys(documents[::-1] if reverse else documents)),
-    )
-    made.begin(0.0)
-    return made
-
-
-def heard(sender: Node, payload: bytes) -> m.Received:
-    return m.Received(MESH.id, m.Channel.MEMBERSHIP, sender.key, b"", payload)
 
 
 def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on() -> None:
     made = core()
     for counter in range(2, 9):
         record = TALKER.record(counter, OwnRecord(f"name-{counter}"))
-        made.handle(heard(TALKER, pack(Word.DOCUMENTS, [record.raw])), 1.0)
+        made.handle(received(TALKER, pack(Word.DOCUMENTS, [record.raw])), 1.0)
         made.settle(1.0)
     out = made.settle(1.0 + RUMOUR_WINDOW)
     said = [unpack(message.payload) for message in out if isinstance(message, m.Spread)]
@@ -74,7 +42,7 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
 def test_the_initial_state_is_stored_but_not_spread() -> None:
     made = core()
     newest = TALKER.record(2, OwnRecord("newest"))
-    out = made.handle(heard(TALKER, pack(Word.STATE, [newest.raw])), 1.0)
+    out = made.handle(received(TALKER, pack(Word.STATE, [newest.raw])), 1.0)
     out += [*made.settle(1.0), *made.settle(1.0 + RUMOUR_WINDOW)]
     assert [message.documents for message in out if isinstance(message, m.Learned)] == [(newest.raw,)]
     assert not [message for message in out if isinstance(message, m.Spread)]
@@ -97,7 +65,7 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
     late = MESH.founder("late", given=grant(expires=WALL))
     made = core()
     made.settle(0.0)
-    made.handle(heard(TALKER, pack(Word.DOCUMENTS, late.documents())), 1.0)
+    made.handle(received(TALKER, pack(Word.DOCUMENTS, late.documents())), 1.0)
     (told,) = (message for message in made.settle(1.0) if isinstance(message, m.MembersChanged))
     assert set(told.members) == {node.key for node in (OWN, TALKER, *OTHERS)}
     assert told.expired == {late.key}
@@ -118,7 +86,7 @@ def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPa
     ask = pack(Word.NEED, [node.key for node in OTHERS])
 
     def drawn(sender: Node, now: float) -> int:
-        return sum(len(message.payload) for message in made.handle(heard(sender, ask), now))
+        return sum(len(message.payload) for message in made.handle(received(sender, ask), now))
 
     total = sum(drawn(TALKER, 1.0) for _ in range(100))
     assert 0 < total <= 20_000
@@ -126,186 +94,7 @@ def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPa
     assert drawn(TALKER, 500.0) > 0, "and so is who asked too much, later"
 
 
-def test_a_member_whose_daemon_was_down_gets_repairs_too() -> None:
-    made = core()
-    others = frozenset(node.key for node in (TALKER, *OTHERS))
-    made.handle(m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset(), others), 0.0)
-    out = made.settle(1.0)
-    (opening,) = [message for message in out if isinstance(message, m.SendMember) and message.payload[:1] == ROOT]
-    assert opening.to in others
-
-
-# Rumours.
-
-TWENTY = tuple(MESH.founder(f"member {number}") for number in range(20))
-MOST = 2000
-"""messages after which a `Gossip` stops, so that endless gossip is noticed."""
-
-
-class Gossip:
-    """Cores whose messages to each other arrive at once, or never."""
-
-    def __init__(self, cores: dict[Node, Membership]) -> None:
-        self.cores = cores
-        self.now = 1.0
-        self.deaf: set[Node] = set()
-        self.said = 0
-        """The number of messages sent."""
-        self._on_the_way: deque[tuple[Node, Node, m.Channel, bytes]] = deque()
-
-    def hear(self, node: Node, message: Message) -> None:
-        """Deliver a message to one node, and then all messages that follow from it."""
-        self._take(node, message)
-        while self._on_the_way and self.said < MOST:
-            sender, to, channel, payload = self._on_the_way.popleft()
-            known = sender.key if sender.key in self.cores[to].ledger.roster.members else None
-            self._take(to, m.Received(MESH.id, channel, known, x25519_public(sender.curve), payload))
-
-    def think_dead(self, dead: Node, *others: Node) -> None:
-        for node in others:
-            self.hear(node, m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset({dead.key}), frozenset()))
-
-    def run(self, seconds: float) -> None:
-        end = self.now + seconds
-        while self.now < end:
-            for node in self.cores:
-                self.hear(node, m.Tick())
-            self.now += 1.0
-
-    def _take(self, node: Node, message: Message) -> None:
-        made = self.cores[node]
-        for said in [*made.handle(message, self.now), *made.settle(self.now)]:
-            match said:
-                case m.SendMember():
-                    self._send(node, [said.to], said)
-                case m.Spread():
-                    self._send(node, said.to, said)
-                case m.SendGuest():
-                    to = [other.key for other in self.cores if x25519_public(other.curve) == said.to]
-                    self._send(node, to, said)
-
-    def _send(self, sender: Node, to: Iterable[NodeKey], said: m.SendMember | m.Spread | m.SendGuest) -> None:
-        self.said += len(tuple(to))
-        for node in self.cores:
-            if node.key in to and node not in self.deaf:
-                self._on_the_way.append((sender, node, said.channel, said.payload))
-
-    def who_know(self, document: Document) -> set[Node]:
-        return {node for node, made in self.cores.items() if document.raw in statements(made)}
-
-
-def statements(made: Membership) -> set[bytes]:
-    replica = made.ledger.replica
-    return {statement.document.raw for node in replica for statement in replica.statements(node)}
-
-
-class TellsEverybody(Membership):
-    def _neighbours(self) -> list[NodeKey]:
-        return [key for key in self._members if key != self._own]
-
-
-class PassesOnWhatItKnows(Membership):
-    def _receive(self, message: m.Received, now: float) -> list[Message]:
-        return [
-            *super()._receive(message, now),
-            m.Spread(self._mesh, m.Channel.MEMBERSHIP, tuple(self._neighbours()), message.payload),
-        ]
-
-
-def rumour(nodes: Sequence[Node], kind: type[Membership] = Membership) -> int:
-    """The number of messages sent until all nodes know a new record and nobody sends anything more."""
-    gossip = Gossip({node: core(own=node, known=nodes, kind=kind) for node in nodes})
-    # Nobody starts a repair yet.
-    gossip.now = 0.0
-    newest = nodes[0].record(2)
-    gossip.hear(nodes[0], m.Publish(MESH.id, (newest.raw,)))
-    assert gossip.who_know(newest) == set(nodes)
-    return gossip.said
-
-
-def test_news_goes_only_to_the_neighbours_on_three_rings() -> None:
-    made = core(known=TWENTY)
-    near = made.ledger.roster.members.rings.neighbours(OWN.key)
-    (pushed,) = spread(made, next(node for node in TWENTY if node.key == near[0]), TWENTY[-1].record(2))
-    assert sorted(pushed.to) == sorted(near[1:])
-    assert len(near) <= 6
-
-
-def test_a_rumour_costs_each_six_messages_however_many_there_are_and_ends_by_itself() -> None:
-    for nodes in (TWENTY[:10], TWENTY):
-        assert rumour(nodes) <= 6 * len(nodes)
-        assert rumour(nodes, TellsEverybody) > (len(nodes) - 2) * len(nodes)
-    assert rumour(TWENTY[:10], PassesOnWhatItKnows) >= MOST, "it never ends"
-
-
-# Repairs with members that are thought dead.
-
-
-def targets(count: int, *silent: Node) -> list[NodeKey]:
-    """The members with which the next repairs begin, `count` of them, while the silent members are thought dead."""
-    made, found = core(), list[NodeKey]()
-    made.handle(m.LivenessChanged(MESH.id, 1, 1, OWN.key, frozenset(node.key for node in silent), frozenset()), 0.0)
-    while len(found) < count:
-        out = made.settle(made.next_deadline() or 0.0)
-        found += [said.to for said in out if isinstance(said, m.SendMember) and said.payload[:1] == ROOT]
-    return found
-
-
-def test_one_repair_in_four_is_with_somebody_who_is_thought_dead() -> None:
-    dead = {node.key for node in OTHERS[:3]}
-    found = targets(400, *OTHERS[:3])
-    assert 80 < sum(key in dead for key in found) < 120
-    assert dead <= set(found)
-
-
-def test_a_dead_member_is_tried_by_a_few_and_not_by_a_quarter_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(membership, "PRUNED_TRIED", 1)
-    tried = targets(400, OTHERS[0]).count(OTHERS[0].key)
-    assert 20 < tried < 55, "by each of eleven in one of eleven intervals"
-
-
-def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """Whether a member that has lost everything, and is thought dead, knows all members again after five minutes."""
-    monkeypatch.setattr(membership, "PRUNED_SHARE", share)
-    nodes = (lost, *living) = (OWN, TALKER, *OTHERS[:3])
-    gossip = Gossip({node: core(own=node, known=[lost] if node is lost else nodes, interval=10.0) for node in nodes})
-    gossip.think_dead(lost, *living)
-    gossip.run(300.0)
-    return len(gossip.cores[lost].ledger.roster.members) == len(nodes)
-
-
-def is_repaired_beside_the_dead(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """One of five members is dead for good, and another one has missed a record. Returns whether it has the record
-    after five minutes."""
-    monkeypatch.setattr(membership, "PRUNED_SHARE", share)
-    nodes = (dead, missed, writer, *others) = (OWN, TALKER, *OTHERS[:3])
-    gossip = Gossip({node: core(own=node, known=nodes, interval=10.0) for node in nodes})
-    gossip.think_dead(dead, missed, writer, *others)
-    gossip.deaf = {dead, missed}
-    newest = writer.record(2)
-    gossip.hear(writer, m.Publish(MESH.id, (newest.raw,)))
-    gossip.deaf = {dead}
-    del gossip.cores[dead]
-    gossip.run(300.0)
-    return missed in gossip.who_know(newest)
-
-
-def test_the_dead_are_tried_for_one_may_live_and_know_nobody_and_the_living_are_not_forgotten_for_it(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    assert comes_to_know_all(0.25, monkeypatch)
-    assert not comes_to_know_all(0.0, monkeypatch)
-    assert is_repaired_beside_the_dead(0.25, monkeypatch)
-    assert not is_repaired_beside_the_dead(1.0, monkeypatch)
-
-
 # Annexes.
-
-
-def spread(made: Membership, sender: Node, *documents: Document, now: float = 1.0) -> list[m.Spread]:
-    """The messages that pass these documents on at once."""
-    out = made.handle(heard(sender, pack(Word.DOCUMENTS, [document.raw for document in documents])), now)
-    return [message for message in out if isinstance(message, m.Spread)]
 
 
 def settled(made: Membership, kind: type[A]) -> list[A]:
@@ -405,7 +194,7 @@ def test_an_annex_that_is_refused_is_counted_and_told_to_nobody() -> None:
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:
     def say(name: str, counter: int, now: float) -> list[Message]:
-        return made.handle(heard(TALKER, pack(Word.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now)
+        return made.handle(received(TALKER, pack(Word.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now)
 
     def ends(now: float) -> list[str]:
         return [message.code for message in made.settle(now) if isinstance(message, m.AlarmOver)]

@@ -17,6 +17,7 @@ from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
 from smeg.membership.repair import MAX_LISTED, MAX_RANGES
 from smeg.wire import Word, pack, unpack
 from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
+from tests.membership.replicas import merged
 
 MESH = MadeMesh("repair")
 MANY = [MESH.founder(f"node {number}") for number in range(600)]
@@ -205,12 +206,10 @@ def test_annexes_are_repaired_with_what_they_stand_beside(
     left: dict[int, int], right: dict[int, int], ours: set[tuple[int, int, int]], theirs: set[tuple[int, int, int]]
 ) -> None:
     one, other = saying(left, ours), saying(right, theirs)
-    both = knowing(left)
-    both.replica.merge(one.replica)
-    both.replica.merge(other.replica)
+    both = merged(one.replica, other.replica)
     for _ in range(3):
         converse(one, other)
-    assert one.replica == other.replica == both.replica
+    assert one.replica == other.replica == both
 
 
 def test_one_lost_annex_of_many_is_found_and_comes_alone() -> None:

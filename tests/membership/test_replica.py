@@ -11,10 +11,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.records import MAX_STEP, OwnRecord, Record
-from smeg.documents.removes import Eviction, Leave, Remove
+from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
-from tests.builders import QUICK, VERIFIER, MadeMesh, Node, annex_of, record_of, remove_of, universe
+from tests.builders import QUICK, VERIFIER, Desk, MadeMesh, Node, annex_of, record_of, remove_of, universe
+from tests.membership.replicas import merged, replica_of
 
 MESH = MadeMesh("replica")
 NODE = MESH.founder()
@@ -30,25 +31,7 @@ SUBSETS = st.lists(st.sampled_from(range(len(statements()))), max_size=60)
 
 
 def replica(which: list[int]) -> Replica:
-    made = Replica()
-    for index in which:
-        advertisement(made, statements()[index])
-    return made
-
-
-def advertisement(made: Replica, statement: Record | Remove) -> Outcome:
-    return made.add(statement) if isinstance(statement, Record) else made.remove(statement)
-
-
-def merged(*replicas: Replica) -> Replica:
-    made = Replica()
-    for other in replicas:
-        made.merge(other)
-    return made
-
-
-def serial(record: Record) -> int:
-    return universe().by_credential()[record.credential].serial
+    return replica_of(statements()[index] for index in which)
 
 
 @QUICK
@@ -78,27 +61,19 @@ def test_digests_are_equal_exactly_when_replicas_are(one: list[int], two: list[i
 
 @QUICK
 @given(SUBSETS)
-def test_a_node_is_present_exactly_if_it_is_added_and_no_remove_covers_it(which: list[int]) -> None:
+def test_of_each_node_the_newest_record_counts(which: list[int]) -> None:
     made = replica(which)
-    advertised = [statements()[index] for index in which]
-    for node in {statement.node for statement in advertised}:
-        records = [s for s in advertised if isinstance(s, Record) and s.node == node]
-        newest = max(records, key=lambda r: r.order, default=None)
-        assert made.records.get(node) == newest
-        evicted = max((s.serial for s in advertised if isinstance(s, Eviction) and s.evicted == node), default=-1)
-        leaves = ((s.serial, s.counter) for s in advertised if isinstance(s, Leave) and s.node == node)
-        left = max(leaves, default=(-1, 0))
-        expected = newest is not None and serial(newest) > evicted and (serial(newest), newest.counter) > left
-        assert made.present(node, serial) == expected
+    offered = [statements()[index] for index in which]
+    for node in {statement.node for statement in offered}:
+        records = [each for each in offered if isinstance(each, Record) and each.node == node]
+        assert made.records.get(node) == max(records, key=lambda record: record.order, default=None)
 
 
 def test_the_digest_of_a_node_is_what_every_version_computes() -> None:
     """Otherwise two versions would compare their replicas again and again, and never find them equal."""
     record, evict, leave = record_of(NODE.record(2)), remove_of(MESH.evict(NODE)), remove_of(NODE.leave(3))
     for marks, held in ((b"\1\0\0", [record]), (b"\1\0\1", [record, leave]), (b"\1\1\0", [record, evict])):
-        made = Replica()
-        for statement in held:
-            advertisement(made, statement)
+        made = replica_of(held)
         hashes = b"".join(each.hash for each in held)
         assert made.digest.of() == digest_of_one(marks + hashes)
         annexes = [annex_of(NODE.annex(label)) for label in ("one", "two")]
@@ -157,11 +132,9 @@ def turn(request: pytest.FixtureRequest) -> bool:
 
 
 def present_after(made: Sequence[Record | Remove], turned: bool, *stays: Node) -> bool:
-    serials = {stay.credential: stay.serial for stay in stays}
-    built = Replica()
-    for statement in reversed(made) if turned else made:
-        advertisement(built, statement)
-    return built.present(NODE.key, lambda record: serials[record.credential])
+    built, desk = replica_of(reversed(made) if turned else made), Desk(MESH.id)
+    desk.take(raw for stay in stays for raw in stay.certificates)
+    return not built.has_ended(desk.chain.credentials[built.records[NODE.key].credential])
 
 
 def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(turn: bool) -> None:
@@ -189,7 +162,7 @@ def test_nothing_that_an_evicted_node_signs_displaces_the_evict(turn: bool) -> N
     made = Replica()
     for remove in (leave, evict) if turn else (evict, leave):
         made.remove(remove)
-    assert dict(made.evicts) == {NODE.key: evict}
+    assert dict(made.admin_documents) == {NODE.key: evict}
     assert dict(made.leaves) == {NODE.key: leave}
 
 

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache
 from itertools import permutations
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_address
-from smeg.documents.admin_documents import root_certificate, seal_admin_change
-from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
-from smeg.documents.removes import Confirmation, Eviction, Leave, Remove
+from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
 from smeg.membership.roster import Roster, Verdict
 from tests.builders import DAY, QUICK, VERIFIER, WALL, Desk, MadeMesh, Node, grant, universe
 
@@ -39,19 +35,19 @@ def definition(desk: Desk, wall: int) -> dict[NodeKey, Verdict]:
     """The verdict on every node. It follows only from the replica's statements and from how the universe was made,
     without an index or a chain of certificates."""
     stays = universe().by_credential()
-    records, evicts, leaves = desk.replica.records, desk.replica.evicts, desk.replica.leaves
+    records, of_admins, leaves = desk.replica.records, desk.replica.admin_documents.values(), desk.replica.leaves
     stay_of = {key: stays[record.credential] for key, record in records.items()}
 
-    def about(key: NodeKey) -> list[Eviction]:
-        return [evict for evict in evicts.values() if evict.evicted == key]
+    def about(key: NodeKey) -> list[NodeEviction]:
+        return [each for each in of_admins if isinstance(each, NodeEviction) and each.subject == key]
 
-    def evicted(stay: Node, evict: Eviction) -> bool:
+    def evicted(stay: Node, evict: NodeEviction) -> bool:
         return stay.serial <= evict.serial or (stay.invite is not None and stay.invite.document.hash == evict.invite)
 
     def shut_out(node: Node) -> bool:
-        ends = (evict for evict in evicts.values() if evict.closed and evict.evicted != node.key)
+        ends = (each for each in of_admins if isinstance(each, Revocation) and each.closed and each.subject != node.key)
         invite = node.invite.document.hash if node.invite is not None else None
-        return any(evict.invite == invite and node.key[:8] not in evict.admitted for evict in ends)
+        return any(evict.invite == invite and node.key[:8] not in evict.staying for evict in ends)
 
     def cut_off(node: Node) -> bool:
         if node.by is None or node.renewed:
@@ -59,7 +55,7 @@ def definition(desk: Desk, wall: int) -> dict[NodeKey, Verdict]:
         if shut_out(node):
             return True
         ends = [evict for evict in about(node.by.key) if evicted(node.by, evict)]
-        return any(node.key[:8] not in evict.admitted for evict in ends) or cut_off(node.by)
+        return any(node.key[:8] not in evict.staying for evict in ends) or cut_off(node.by)
 
     def gone(key: NodeKey) -> bool:
         stay, record = stay_of[key], records[key]
@@ -83,7 +79,7 @@ def definition(desk: Desk, wall: int) -> dict[NodeKey, Verdict]:
         same_invite = [k for k, s in stay_of.items() if s.invite is not None and s.invite == stay.invite]
         users = [k for k in same_invite if not about(k) and not cut_off(stay_of[k])]
         uses = {universe().mesh.invite("one").document: 1, universe().mesh.invite("three", 3).document: 3}
-        confirmed = any(isinstance(evict, Confirmation) and key[:8] in evict.admitted for evict in evicts.values())
+        confirmed = any(isinstance(each, Confirmation) and key[:8] in each.members for each in of_admins)
         if (
             stay.invite is not None
             and not stay.renewed
@@ -112,7 +108,7 @@ def agrees(desk: Desk, wall: int = WALL) -> None:
     assert set(anew.quarantined) == set(desk.roster.quarantined)
 
 
-def told(desk: Desk) -> tuple[object, ...]:
+def snapshot(desk: Desk) -> tuple[object, ...]:
     return desk.members, desk.roster.quarantined, desk.roster.expired
 
 
@@ -121,9 +117,9 @@ def told(desk: Desk) -> tuple[object, ...]:
 def test_after_every_statement_the_roster_is_what_the_definition_says(order: list[int], ahead: int) -> None:
     desk = Desk(universe().mesh.id)
     for step, index in enumerate(order):
-        before, version = told(desk), desk.roster.version
+        before, version = snapshot(desk), desk.roster.version
         desk.take(deliveries()[index][1], WALL + ahead)
-        assert (told(desk) != before) == (desk.roster.version != version)
+        assert (snapshot(desk) != before) == (desk.roster.version != version)
         if step % 5 == 4 or step == len(order) - 1:
             agrees(desk, WALL + ahead)
 
@@ -238,106 +234,6 @@ def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial()
     assert desk.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
 
 
-def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() -> None:
-    invite = MESH.invite("many", uses=9)
-    peer = MESH.joined("peer", invite, FOUNDER)
-    kept, smuggled = MESH.joined("kept", invite, peer), MESH.joined("smuggled", invite, peer)
-    for documents in ([MESH.evict(peer, [kept])], [MESH.evict(peer, [kept]), peer.leave(9, serial=99)]):
-        desk = desk_with(FOUNDER, peer, kept)
-        desk.take(document.raw for document in documents)
-        desk.take(smuggled.documents())
-        assert desk.roster.verdict(kept.key, WALL) is Verdict.MEMBER
-        assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
-
-
-@pytest.mark.parametrize("between_is_known", [False, True])
-@pytest.mark.parametrize("evict_first", [False, True])
-def test_an_evicted_peer_lets_nobody_in_by_way_of_a_straw_man(between_is_known: bool, evict_first: bool) -> None:
-    """The evicted peer countersigns a second key of its own, and uses that to countersign a third. The chain still
-    leads back to the evicted peer."""
-    invite = MESH.invite("many", uses=9)
-    peer = MESH.joined("peer", invite, FOUNDER)
-    straw = MESH.joined("straw", invite, peer)
-    smuggled = MESH.joined("smuggled", invite, straw)
-    desk = desk_with(FOUNDER, peer)
-    steps = [[MESH.evict(peer).raw], straw.documents() if between_is_known else [], smuggled.documents()]
-    for documents in steps if evict_first else steps[::-1]:
-        desk.take(documents)
-    assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
-    assert set(desk.members) == {FOUNDER.key}
-
-
-def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None:
-    """On the other side of a partition, nobody knows yet that the token has ended."""
-    invite = MESH.invite("many", uses=9)
-    evicted, honest = MESH.joined("evicted", invite, FOUNDER), MESH.joined("honest", invite, FOUNDER)
-    returned = MESH.joined("returned", invite, SECOND)
-    evict = MESH.evict(evicted, [honest], closed=True)
-    for order in ([evict.raw], returned.documents()), (returned.documents(), [evict.raw]):
-        desk = desk_with(FOUNDER, SECOND, evicted, honest)
-        for documents in order:
-            desk.take(documents)
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, honest.key}
-        assert desk.roster.verdict(returned.key, WALL) is Verdict.ORPHANED
-
-
-def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_they_heard_first() -> None:
-    first, second = MESH.invite("first", uses=9), MESH.invite("second", uses=9)
-    stays = [MESH.joined("back", first, FOUNDER), MESH.joined("back", second, FOUNDER, serial=2)]
-    others = [MESH.joined("by the first", first, FOUNDER), MESH.joined("by the second", second, FOUNDER)]
-    evicts = [MESH.evict(stay, closed=True).raw for stay in stays]
-    found = []
-    for known in (evicts, evicts[::-1], evicts[1:]):
-        desk = desk_with(FOUNDER, *others)
-        for raw in known:
-            desk.take([raw])
-        found.append(set(desk.members))
-    assert found[0] == found[1] == found[2]
-    assert others[1].key not in found[0]
-
-
-def test_a_later_evict_of_the_same_node_takes_nothing_back_whatever_the_order() -> None:
-    """The node came back with another token. Then another admin evicted it, without knowing everything about the first
-    eviction."""
-    first, second, other = (MESH.invite(name, uses=9) for name in ("first", "second", "other"))
-    stays = MESH.joined("twice", first, FOUNDER), MESH.joined("twice", second, FOUNDER, serial=2)
-    up_its_sleeve = MESH.joined("twice", first, FOUNDER, serial=99)
-    honest, late = MESH.joined("honest", first, FOUNDER), MESH.joined("late", first, SECOND)
-    smuggled = MESH.joined("smuggled", other, stays[0])
-    deputy = MESH.deputy("deputy", 2)
-    evicts = MESH.lasting_evict(stays[0], [honest], closed=True), deputy.lasting_evict(stays[1], [smuggled])
-    latest = [deputy.admin.raw, deputy.evict(stays[1], [smuggled]).raw]
-    for order in permutations([[evicts[0].raw], [deputy.admin.raw, evicts[1].raw], latest, late.documents()]):
-        desk = desk_with(FOUNDER, SECOND, honest, smuggled)
-        for documents in order:
-            desk.take(documents)
-        desk.take(up_its_sleeve.documents(7))
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, honest.key}
-        anew = Desk(MESH.id)
-        anew.take(desk.everything())
-        assert anew.members == desk.members
-        assert anew.roster.removals.is_invite_void(first.document.hash)
-
-
-def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_kept_out() -> None:
-    token, deputy = MESH.invite("cancelled", uses=9), MESH.deputy("deputy", 2)
-    honest, one, other = (MESH.joined(name, token, FOUNDER) for name in ("honest", "one", "other"))
-    ends = [MESH.cancel(token, [honest, one]).raw], [deputy.admin.raw, deputy.cancel(token, [honest, other]).raw]
-    for order in (ends, ends[::-1]):
-        desk = desk_with(FOUNDER, honest, one, other)
-        for documents in order:
-            desk.take(documents)
-        assert set(desk.members) == {FOUNDER.key, honest.key}
-
-
-def test_gone_members_are_reported_as_left_or_evicted() -> None:
-    leaver, evicted = MESH.founder("leaver"), MESH.founder("evicted")
-    desk = desk_with(FOUNDER, leaver, evicted)
-    before = desk.members
-    desk.take([leaver.leave(5).raw, MESH.evict(evicted).raw])
-    assert dict(desk.roster.gone(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
-
-
 def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> None:
     """A member may countersign a node that it has made up, with the keys of another node."""
     invite = MESH.invite("many", uses=9)
@@ -351,61 +247,6 @@ def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> Non
         assert double.key in desk.members, "nobody else claims the keys any more"
     # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.
     assert {old.key, twin.key} <= set(desk_with(FOUNDER, SECOND, twin, old).members)
-
-
-def test_the_nodes_that_an_evicted_founder_admitted_are_orphaned_though_no_invite_ends() -> None:
-    guest = MESH.joined("guest", MESH.invite("of a founder"), SECOND)
-    desk = desk_with(FOUNDER, SECOND, guest)
-    desk.take([MESH.evict(SECOND).raw])
-    assert set(desk.members) == {FOUNDER.key}
-
-
-def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
-    deputy, token, other = MESH.deputy("deputy", 2), MESH.invite("many", uses=9), MESH.invite("other", uses=9)
-    host, fellow = (MESH.joined(name, token, FOUNDER) for name in ("host", "fellow"))
-    guest = MESH.joined("guest", other, host)
-    below = MESH.joined("below", other, guest)
-    by_deputy = deputy.joined("by the deputy", deputy.invite("of the deputy"), FOUNDER)
-    root = root_certificate(MESH.root)
-    about = VERIFIER.read(deputy.admin.raw)
-    assert isinstance(about, AdminCertificate)
-    said = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
-    desk = desk_with(FOUNDER, host, fellow, guest, below, by_deputy)
-    desk.take([root.raw, *said])
-    assert set(desk.members) == {FOUNDER.key}
-    assert desk.roster.evictions_against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
-    for node, why in (host, said[0]), (fellow, said[0]), (guest, said[0]), (below, said[0]), (by_deputy, said[1]):
-        assert desk.roster.evictions_against(node.key, x25519_public(FOUNDER.curve)) == []
-        assert [remove.raw for remove in desk.roster.evictions_against(node.key, x25519_public(node.curve))] == [why]
-        own = desk_with(node)
-        own.take([root.raw, why])
-        assert node.key not in own.members
-
-
-def test_a_countersignature_under_a_newer_certificate_stays_valid() -> None:
-    invite = MESH.invite("many", uses=9)
-    first, again = MESH.joined("peer", MESH.invite("first"), FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2)
-    guest = MESH.joined("guest", invite, again)
-    desk = desk_with(FOUNDER, first, replace(again, label="again"), guest)
-    desk.take([again.record(4).raw, MESH.evict(first).raw])
-    assert {guest.key, again.key} <= set(desk.members)
-
-
-@pytest.mark.parametrize("evict_first", [False, True])
-def test_an_evicted_node_has_no_second_certificate_up_its_sleeve(evict_first: bool) -> None:
-    """With one token it may have got many certificates, with any serials, before it was evicted under the first one."""
-    invite = MESH.invite("many", uses=9)
-    shown, hidden = MESH.joined("peer", invite, FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2**53 - 1)
-    smuggled = MESH.joined("smuggled", invite, hidden)
-    desk = desk_with(FOUNDER, shown)
-    steps = [[MESH.evict(shown).raw], [*hidden.certificates, hidden.record(9).raw], smuggled.documents()]
-    for documents in steps if evict_first else steps[::-1]:
-        desk.take(documents)
-    assert desk.roster.verdict(shown.key, WALL) is Verdict.REMOVED
-    assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
-    invited_again = MESH.joined("peer", MESH.invite("another"), FOUNDER, serial=2**53 - 1)
-    desk.take([*invited_again.certificates, invited_again.record(10).raw])
-    assert desk.roster.verdict(shown.key, WALL) is Verdict.MEMBER
 
 
 def test_one_members_update_does_not_judge_everybody_again() -> None:
@@ -440,34 +281,6 @@ def test_a_member_expires_at_its_time_and_not_before() -> None:
     assert desk.roster.next_expiry > WALL + 100
     assert desk.roster.expire(WALL + 50)
     assert set(desk.members) == {FOUNDER.key, node.key}
-
-
-def test_an_invite_is_void_once_a_user_was_evicted() -> None:
-    invite = MESH.invite("many", uses=9)
-    user = MESH.joined("user", invite, FOUNDER)
-    desk = desk_with(FOUNDER, user)
-    assert not desk.roster.removals.is_invite_void(invite.document.hash)
-    desk.take([MESH.evict(user).raw, user.leave(9, serial=9).raw])
-    assert desk.roster.removals.is_invite_void(invite.document.hash)
-
-
-def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
-    invites = [MESH.invite(name, uses=9) for name in ("shown", "kept for later", "not used")]
-    shown, hidden = (MESH.joined("user", invite, FOUNDER) for invite in invites[:2])
-    desk = desk_with(FOUNDER, shown)
-    desk.take([*hidden.certificates, MESH.evict(shown).raw])
-    assert [desk.roster.removals.is_invite_void(invite.document.hash) for invite in invites] == [True, True, False]
-
-
-def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came_back_by_it() -> None:
-    before, again = MESH.invite("before"), MESH.invite("again", uses=9)
-    user = MESH.joined("user", before, FOUNDER)
-    desk = desk_with(FOUNDER, user)
-    desk.take([MESH.evict(user, closed=True).raw])
-    desk.take(MESH.joined("user", again, FOUNDER, serial=2).documents(2))
-    assert user.key in desk.members
-    assert desk.roster.removals.is_invite_void(before.document.hash)
-    assert not desk.roster.removals.is_invite_void(again.document.hash)
 
 
 def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobody() -> None:

@@ -23,7 +23,7 @@ def signed(value: bytes, version: int = 1, by: MadeMesh = FIRST, name: str = "ru
 
 
 def value(desk: Desk, name: str = "rules") -> bytes | None:
-    found = newest(desk.replica.evicts.values()).get(name)
+    found = newest(desk.replica.admin_documents.values()).get(name)
     return found.value if found is not None else None
 
 

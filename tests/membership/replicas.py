@@ -1,0 +1,37 @@
+"""Replicas that are filled with statements directly, without any verification."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from smeg.documents.annexes import Annex
+from smeg.documents.records import Record
+from smeg.documents.removes import AdminDocument, Leave
+from smeg.membership.replica import Replica
+
+Statement = Record | Leave | AdminDocument | Annex
+
+
+def fill(replica: Replica, statements: Iterable[Statement]) -> Replica:
+    for statement in statements:
+        match statement:
+            case Record():
+                replica.add(statement)
+            case Annex():
+                replica.attach(statement)
+            case _:
+                replica.remove(statement)
+    return replica
+
+
+def replica_of(statements: Iterable[Statement]) -> Replica:
+    return fill(Replica(), statements)
+
+
+def contents(replica: Replica) -> list[Statement]:
+    statements = [statement for node in replica for statement in replica.statements(node)]
+    return [*statements, *(annex for node in replica for annex in replica.sorted_annexes(node))]
+
+
+def merged(*replicas: Replica) -> Replica:
+    return replica_of(statement for replica in replicas for statement in contents(replica))
