@@ -1,9 +1,9 @@
-# make demo [KEEP=1]   three nodes on this machine: a mesh is made, joined, damaged and mended
-# make test            everything that can be checked here in about ten minutes
-# make test-long       what takes longer: installing, the Debian package, tunnels that are renewed, hosts that move
+# make demo [KEEP=1]   three nodes on this machine: they form a mesh, and recover from a failure
+# make test            style, types, and all tests but the long ones and those that need WireGuard in the kernel
+# make test-long       the long tests: installing, the Debian package, tunnels that are renewed, hosts that move
 # make check           style, types, and the quick tests of the folders in which something has changed
 # make lint            style, types and the directions of imports
-# make bench [QUICK=1] measures what docs/performance.md shows
+# make bench [QUICK=1] measures the figures in docs/performance.md
 # make bench-names     only how many names a second are answered
 # make bench-pairs     only how hosts in different kinds of networks reach each other
 # make scenarios       every scenario of the library, simulated; NODES=1000 SEEDS=10 for more, WORLD=real for daemons
@@ -11,9 +11,9 @@
 # make deb             a package for the release of Debian that runs here, in build/
 # make manual          the manual page, build/smeg-cli.1
 # make image           the container image
-# make wireguard-go    the newest wireguard-go, for hosts whose kernel has no WireGuard; needs Go 1.23. What is installed
-#                      or packaged afterwards has it
-# make clean           remove what these have made
+# make wireguard-go    the newest wireguard-go, for hosts whose kernel has no WireGuard; needs Go 1.23. A later
+#                      `make install` or `make deb` includes it
+# make clean           remove everything that these targets have built
 #
 # PYTHON=... chooses the interpreter (3.11 or later). As root on Debian, missing packages are installed.
 
@@ -29,14 +29,14 @@ PYTEST_FLAGS ?= -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 bin := .venv/bin
 metadata := setup.cfg setup.py pyproject.toml
 
-# What is started a hundred times is compiled once, as it is where it was installed.
+# The tests start the programs hundreds of times, so Python has to keep their compiled code.
 unexport PYTHONDONTWRITEBYTECODE
 
-# What a package is built from. It is copied first, so that a build leaves nothing of root's in the repository.
+# The sources of a package. They are copied first, so that a build leaves no files of root in the repository.
 sources := setup.py setup.cfg pyproject.toml README.md LICENSE smeg actors scenarios docs/examples $(wildcard docs/*.md)
 
-# $(call environment,FOLDER): a virtual environment with smegmesh, the Python packages that it needs, and what `make
-# wireguard-go` has built. Everybody may use it, whatever the umask is.
+# $(call environment,FOLDER): a virtual environment with smegmesh, the Python packages that it needs, and the program from
+# `make wireguard-go`. Everybody may use it, whatever the umask is.
 define environment
 umask 022 && $(PYTHON) -m venv $(1) && copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && \
 tar -c --exclude=__pycache__ $(sources) | tar -x -C "$$copy" && \
@@ -45,10 +45,10 @@ if [ -x $(bin)/wireguard-go ]; then install $(bin)/wireguard-go $(1)/bin/; fi &&
 chmod -R a-s,u=rwX,go=rX $(1)
 endef
 
-# Where man and the shells look for what was installed without a package.
+# The folder for manual pages and shell completions of programs that were installed without a package.
 shared := /usr/local/share
 
-# Users often lack the folders of root's programs.
+# The PATH of ordinary users often lacks these folders.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 
 # $(call need,COMMAND:PACKAGE ...): install the packages of the commands that are missing, or say which they are.
@@ -57,17 +57,17 @@ missing=$$(for pair in $(1); do command -v "$${pair%%:*}" >/dev/null || echo "$$
 if [ -n "$$missing" ]; then $(call install,$$missing); fi
 endef
 
-# Lists of packages are often there but old, or not there at all.
+# apt's package lists may be old or missing. So they are updated after a failure.
 apt_install := DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends
 install = if [ "$$(id -u)" = 0 ] && command -v apt-get >/dev/null; then \
 	echo "installing $(1)"; \
 	$(apt_install) $(1) >/dev/null 2>&1 || { apt-get update -qq && $(apt_install) $(1) >/dev/null; }; \
-	else echo "Missing here, by the names that Debian has for them: $(1)" >&2; \
+	else echo "These Debian packages, or their equivalents, are missing: $(1)" >&2; \
 	echo "Install them (on Debian: sudo apt-get install $(1)), then try again." >&2; exit 1; fi
 
 has_venv = $(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { $(call install,python3 python3-venv); }
 
-# Asked of a network namespace of its own, so that nothing is left behind.
+# Whether the kernel has WireGuard. The test runs in a new network namespace, so it leaves nothing behind.
 kernel_wireguard = unshare $$([ "$$(id -u)" = 0 ] || echo --user --map-root-user) --net \
 	ip link add probe type wireguard 2>/dev/null
 
@@ -83,7 +83,7 @@ test: .venv/installed-dev | test-packages
 test-long: .venv/installed-dev | test-packages
 	$(bin)/python -m pytest -m 'long and not kernel' $(PYTEST_FLAGS)
 
-# What has changed since the last commit, or else by it.
+# Tests the folders with uncommitted changes. If there are none, it tests those that the last commit has changed.
 check: lint
 	@changed=$$(git diff --name-only HEAD; git ls-files --others --exclude-standard); \
 	folders=$$(echo "$${changed:-$$(git diff --name-only HEAD~1)}" | sed -nE \
@@ -111,7 +111,7 @@ bench-names: override ARGS += --part names
 bench-pairs: override ARGS += --part pairs
 bench-names bench-pairs: bench
 
-# WORLD=real PATIENCE=3 takes an hour; what this machine cannot do (status 3) is said, and is no failure of the others.
+# WORLD=real PATIENCE=3 takes an hour. Scenarios that this machine cannot play (status 3) are reported, and do not fail.
 scenario_world = $(if $(filter real,$(WORLD)),--world real --patience $(or $(PATIENCE),1) $(addprefix --nodes ,$(NODES)),--nodes $(or $(NODES),50))
 scenarios: .venv/installed $(if $(filter real,$(WORLD)),| test-packages)
 	@$(bin)/smeg-scenario run --quiet --seeds $(or $(SEEDS),1) $(scenario_world) $(ARGS) \
@@ -162,7 +162,7 @@ clean:
 	rm -rf .venv build dist smegmesh.egg-info .hypothesis .import_linter_cache .mypy_cache .pytest_cache .ruff_cache
 	find smeg actors scenarios tests -name __pycache__ -prune -exec rm -rf {} +
 
-# Installed in place, so that the commands always run what stands here.
+# An editable install, so that the commands always run the code in this folder.
 .venv/installed: $(metadata) | .venv/bin/pip
 	$(bin)/pip install --quiet --disable-pip-version-check --editable .
 	@touch $@
@@ -176,7 +176,7 @@ clean:
 	  echo "smegmesh needs Python 3.11 or later, and $(PYTHON) is $$($(PYTHON) --version); give one by PYTHON=..." >&2; exit 1; }
 	$(PYTHON) -m venv --clear .venv
 
-# A folder .venv without pip is what a Python without ensurepip leaves.
+# A Python without ensurepip would make a .venv without pip.
 python-packages:
 	@[ -x .venv/bin/pip ] || $(has_venv)
 
