@@ -93,6 +93,14 @@ class OwnAnnexes:
         self._dirty |= body != self.body(label)
         self._bodies[label] = body
 
+    def fits(self, label: str, body: bytes) -> bool:
+        """Whether a body is small enough to be published."""
+        try:
+            seal_annex(self._mesh, self._node, label, MAX_COUNTER, body, self._identity)
+        except LocalError:
+            return False
+        return True
+
     def due(self) -> float | None:
         """When to call `revise`. None if nothing has changed."""
         return self._publish_at if self._dirty and self._advertised is not None and self._writer is not None else None

@@ -57,6 +57,10 @@ class StaticClientHost:
         after = revised(stored.statics, request.command, request.arguments, wall, until)
         result: dict[str, object] = {"name": request.arguments.get("name")}
         if request.command == "add-static":
+            if not publishing.annexes.fits(LABEL, body(after)):
+                message = f"this peer has no room for another device beside its {len(after) - 1}"
+                hint = "remove one with `smeg-cli delete-static`, or use another peer"
+                raise LocalError("too-many-static", message, hint)
             client = after[-1]
             result |= {
                 "address": str(overlay_address(stored.id, client.wireguard)),

@@ -1,16 +1,20 @@
-"""The list of static clients that an admin has evicted stays within one annex."""
+"""The static clients of a peer, and those that an admin has evicted, each stay within one annex."""
 
 from __future__ import annotations
 
 import pytest
 
 from smeg import messages as m
+from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
 from smeg.local.directory import MemberDirectory
 from smeg.local.static_client_host import keys_to_evict
+from smeg.membership.core import Membership
 from smeg.model.device_evictions import MAX_EVICTED
-from smeg.model.static_clients import LABEL, StaticClient, body
+from smeg.model.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
 from tests.builders import WALL, Desk, MadeMesh
+from tests.daemons.simulated import core
+from tests.local.worlds import formed_mesh
 
 MESH = MadeMesh("static clients")
 PEERS = MESH.founder("one"), MESH.founder("two")
@@ -39,3 +43,21 @@ def test_an_eviction_is_refused_if_peers_still_have_all_that_fill_the_list() -> 
     with pytest.raises(LocalError) as caught:
         evict_phone(EVICTED, vouched=EVICTED)
     assert caught.value.problem.code == "too-many-evicted"
+
+
+@pytest.mark.parametrize("name_length", [6, 63])
+def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_stay(name_length: int) -> None:
+    world = formed_mesh(2)
+    peer, other = world.hosts
+    added, refusals = 0, set[str]()
+    for number in range(MAX_STATIC):
+        name, key = f"c{number}".ljust(name_length, "x"), wireguard_text(bytes([number + 1]) * 32)
+        try:
+            peer.ask("add-static", mesh="demo", name=name, wireguard=key)
+            added += 1
+        except LocalError as error:
+            refusals.add(error.problem.code)
+    assert refusals == {"too-many-static"}
+    world.run(5.0)
+    annex = core(other, "membership@", Membership).ledger.replica.annexes[peer.key][LABEL]
+    assert len(read_body(annex.body)) == added > MAX_STATIC / 2
