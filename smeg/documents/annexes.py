@@ -53,11 +53,13 @@ class Annex:
 def seal_annex(mesh: str, node: NodeKey, label: str, counter: int, body: bytes, seed: Secret) -> Document:
     """Sign an annex. Raises `LocalError` (`annex-label`, `annex-too-large`) if no node would accept it."""
     if not label or len(label.encode()) > MAX_LABEL or not label.isprintable():
-        raise LocalError("annex-label", f"{label[:60]!r} labels nothing", f"1 to {MAX_LABEL} bytes of printable text")
+        raise LocalError(
+            "annex-label", f"{label[:60]!r} cannot be a label", f"1 to {MAX_LABEL} bytes of printable text"
+        )
     fields = {"node": encode(node), "label": label, "counter": counter, "body": encode(body)}
     document = seal(Kind.ANNEX, mesh, fields, seed)
     if len(document.raw) > MAX_DOCUMENT:
-        message = f"what is to be said under {label} takes {len(document.raw)} bytes, {MAX_DOCUMENT} at most fit"
+        message = f"the annex {label} takes {len(document.raw)} bytes, {MAX_DOCUMENT} at most fit"
         raise LocalError("annex-too-large", message, "advertise fewer routes")
     return document
 

@@ -1,7 +1,7 @@
-"""The card of a node: the alias, the description and the services that its user tells the other members.
+"""The profile of a node: the alias, the description and the services that its user tells the other members.
 
-The format is checked strictly when a card is made and when it is read. The card is a part of the node's record and of
-its `mesh.json`. Empty fields are left out in both. Nothing here knows whether another node has the same alias.
+The format is checked strictly when a profile is made and when it is read. It is a part of the node's record and of its
+`mesh.json`. Empty fields are left out in both. Nothing here knows whether another node has the same alias.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ MAX_TEXTS = 16
 MAX_TEXT = 255
 """bytes: the longest string of a TXT record (RFC 1035, 3.3.14)."""
 MAX_CARD = 1536
-"""bytes of the whole card as JSON."""
+"""bytes of the whole profile as JSON."""
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
-"""The fields of a record that make up the card. If some releases cannot show the whole description, `text` has all of
-it, and `description` the part that every release can show."""
+"""The fields of a record that make up the profile. If some releases cannot show the whole description, `text` has all
+of it, and `description` the part that every release can show."""
 
 LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 """A label of a host name (RFC 1123, 2.1), in lower case."""
@@ -128,7 +128,7 @@ class NodeProfile:
         return found
 
     def json(self) -> dict[str, Any]:
-        """The card in the form that users see, with its empty fields."""
+        """The profile in the form that users see, with its empty fields."""
         services = [service.json() for service in self.services]
         return {"alias": self.alias, "description": self.description, "services": services}
 
@@ -146,11 +146,11 @@ def _plain(description: str) -> str:
 
 
 BLANK = NodeProfile()
-"""The empty card. Thousands of records share it."""
+"""The empty profile. Thousands of records share it."""
 
 
 def read_card(fields: Mapping[str, object]) -> NodeProfile:
-    """Read the card in the fields of a record. Other fields are ignored. Raises `ValueError`."""
+    """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return BLANK
     alias, description = (fields.get(name, "") for name in FIELDS[:2])

@@ -45,7 +45,7 @@ class Contact:
     """The endpoint at which its short code was answered, if somebody typed one."""
 
     @property
-    def places(self) -> tuple[Endpoint, ...]:
+    def dial_endpoints(self) -> tuple[Endpoint, ...]:
         """The endpoints at which to dial the member, the most promising first."""
         return gossip_endpoints(self.found, self.endpoints)
 
@@ -128,7 +128,7 @@ def _endpoint(text: str) -> Endpoint:
 def _contact(entry: dict[str, object]) -> Contact:
     curve, endpoints = entry["curve"], entry["endpoints"]
     if not isinstance(curve, str) or not isinstance(endpoints, list) or len(endpoints) > MAX_ENDPOINTS:
-        raise ValueError("a place to dial is malformed")
+        raise ValueError("a contact is malformed")
     key = from_base64(curve)
     if len(key) != KEY_BYTES:
         raise ValueError("a CURVE key has 32 bytes")

@@ -11,7 +11,7 @@ table of commands.
 | serve static clients | `static_client_host` |
 | notice an end, or a copy of the state | `membership_alarms`, `restored`, `second_daemon` |
 | as an admin, decide who is in | `invitations`, `evicting`, `confirming`, `granting` |
-| as an admin, run the mesh | `admins`, `mesh_rules`, `ipv4_setting`, `history_lists` |
+| as an admin, run the mesh | `admins`, `mesh_rules`, `ipv4_setting`, `admin_duties` |
 
 All of them work with the `context`: `progress` has the states, `directory` the other members, `authority` an admin's
 keys, and `settings` the configuration. `record` and `annexes` write this node's documents, and `publishing` decides

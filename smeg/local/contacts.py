@@ -82,7 +82,7 @@ def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> l
     payload = presentation(EMPTY, list(stored.admission), own)
     out: list[Message] = []
     for contact in contacts:
-        out.append(m.Dial(stored.id, contact.curve, contact.places))
+        out.append(m.Dial(stored.id, contact.curve, contact.dial_endpoints))
         out.append(m.SendGuest(stored.id, m.Channel.JOIN, contact.curve, payload))
     return out
 

@@ -18,18 +18,14 @@ from smeg.documents.keys import Entropy, node_key
 from smeg.documents.tokens import Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.admins import renew_admins
+from smeg.local.admin_duties import AdminDuties
 from smeg.local.authority import Authority
-from smeg.local.confirming import Confirming
 from smeg.local.contacts import Introduction, StoredContacts
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.history_lists import HistoryLists
-from smeg.local.invitations import TokenExpiry
 from smeg.local.joining import Joining, JoinKeys, Stage
 from smeg.local.leaving import Leaving
 from smeg.local.membership_alarms import WARNING, MembershipAlarms
-from smeg.local.mesh_rules import MeshRules
 from smeg.local.own_certificate import OwnCertificate
 from smeg.local.own_role import OwnRole
 from smeg.local.presence_reports import PresenceReporter
@@ -37,8 +33,6 @@ from smeg.local.progress import Progress, State
 from smeg.local.publishing import Publishing
 from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import about, remember
-from smeg.local.renewing import LABEL as RENEWED
-from smeg.local.renewing import Renewing
 from smeg.local.requests import command_handlers
 from smeg.local.restored import Restored
 from smeg.local.saving import Purpose, Saving
@@ -74,7 +68,6 @@ class Mesh:
         stored = replace(stored, documents=about(node, stored.documents))
         self._mesh = stored.id
         self._origin = origin
-        self._wall = wall
         self._token = token
         self._first_record_is_new = False
         self._joining: Joining | None = None
@@ -91,14 +84,7 @@ class Mesh:
             stored.id, keys, progress, directory, authority, publishing, saving, verifier, random, entropy, wall
         )
 
-        # The work of an admin.
-        self._renewing = Renewing(directory, authority)
-        self._confirming = Confirming(directory, authority)
-        self._history_lists = HistoryLists(directory, authority)
-        self._token_expiry = TokenExpiry(context)
-        self._rules = MeshRules(context)
-
-        # The work of every member.
+        self._duties = AdminDuties(context)
         self._alarms = MembershipAlarms(stored.id, stored.name)
         self._introduction = Introduction(node)
         self._contacts = StoredContacts(directory, saving)
@@ -116,9 +102,9 @@ class Mesh:
             contacts=self._contacts,
             leave=self._leaving,
             rekeying=self._rekeying,
-            renewing=self._renewing,
+            renewing=self._duties.renewing,
             role=self._role,
-            rules=self._rules,
+            rules=self._duties.rules,
             static_clients=self._static_clients,
         )
 
@@ -129,7 +115,7 @@ class Mesh:
             return []
         # The connection can be made while the device is still being set up.
         first = self._token.contacts[0]
-        return [m.Dial(self._mesh, first.curve, first.places)]
+        return [m.Dial(self._mesh, first.curve, first.dial_endpoints)]
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match self._progress.state, message:
@@ -160,7 +146,7 @@ class Mesh:
             case _, m.SaveFailed():
                 return self._saving.failed(message.ticket, message.problem, now)
             case State.ACTIVE, m.HistoryKnown():
-                return self._publish_as_admin(self._history_lists.sign(message.entries), now)
+                return self._duties.list_history(message.entries, now)
             case _, m.MembersChanged():
                 return self._members_changed(message, now)
             case _, m.Request():
@@ -181,11 +167,8 @@ class Mesh:
     def _update(self, message: Message, now: float) -> None:
         """Pass a snapshot from another actor on to the parts. Each one takes what it needs."""
         self._directory.update(message)
-        if isinstance(message, m.AuthorityChanged):
-            self._context.authority.set_admins(message.admins)
-        of_an_admin = self._renewing, self._confirming, self._token_expiry
-        of_a_member = self._certificate, self._presence, self._role, self._static_clients, self._restored
-        for part in (*of_an_admin, *of_a_member, self._publishing):
+        parts = self._duties, self._certificate, self._presence, self._role, self._static_clients, self._restored
+        for part in (*parts, self._publishing):
             part.update(message, now)
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
@@ -247,28 +230,15 @@ class Mesh:
 
     def _renew_and_sign(self, schedule: Schedule) -> list[Message]:
         """Adopt a newer certificate of this node, and sign what is due if it is an admin."""
-        now = schedule.now
-        # The regular check of certificates is the timer for most of the other work here, too.
-        checked = self._renewing.check(schedule)
-        if checked:
-            self._publishing.annexes.set(RENEWED, self._renewing.annex_body())
+        checked = self._duties.check_certificates(schedule)
         out = self._certificate.adopt_newer(schedule)
-        own, wall = self._publishing.writer.certified, self._wall()
+        own, wall = self._publishing.writer.certified, self._context.wall()
         ends_soon = own.expires - wall < WARNING
         # The warning is over as soon as an admin has renewed the certificate.
         if checked or (self._alarms.warned and not ends_soon):
             outdated = self._directory.outdated() if ends_soon else ()
             out += self._alarms.warn(own.expires, self._directory.is_time_limited(own), outdated, wall)
-        signed = renew_admins(self._context) if checked else []
-        signed += self._confirming.confirm(now, regular_check=checked)
-        if checked and self._history_lists.is_due(now):
-            out.append(m.HistoryAsked(self._mesh))
-        out += self._confirming.alarms()
-        signed += [*self._token_expiry.end_expired(schedule), *self._rules.act(schedule)]
-        return out + self._publish_as_admin(signed, now)
-
-    def _publish_as_admin(self, signed: list[tuple[bytes, ...]], now: float) -> list[Message]:
-        return [message for documents in signed for message in self._saving.save_as_admin(documents, now)]
+        return out + self._duties.sign(schedule, regular_check=checked)
 
     # Entering the mesh, in this order.
 
@@ -290,7 +260,7 @@ class Mesh:
         self._alarms.left = known.left
         self._publishing.resume(known, self._context.random if self._origin is Origin.RESUMED else None, now)
         self._presence.begin(self._publishing.writer, known.record, now)
-        self._renewing.resume(known.annexes)
+        self._duties.renewing.resume(known.annexes)
         # Usually there are no records to wait for: a node that creates a mesh is alone, and a node that resumes has the
         # members on disk.
         return self._save_entry(now, settled_at=self._restored.begin(now))
@@ -300,7 +270,7 @@ class Mesh:
         keys = JoinKeys(self._node, self._saving.stored.wireguard, self._context.keys.curve)
         grant = self._publishing.settings.ask_for(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
-        wall = plausible_time(self._wall(), token.invite.serial, token.invite.deadline)
+        wall = plausible_time(self._context.wall(), token.invite.serial, token.invite.deadline)
         self._joining = Joining(token, keys, grant, self._context.verifier, now, wall)
         for link in self._early_links:
             self._joining.link_changed(link, now)
@@ -312,7 +282,7 @@ class Mesh:
             return out
         self._joining = None
         if joining.stage is Stage.FAILED or joining.certified is None:
-            return self._end(joining.why_failed(self._wall()))
+            return self._end(joining.why_failed(self._context.wall()))
         now = schedule.now
         self._publishing.join(joining.certified, joining.counter, now)
         self._presence.begin(self._publishing.writer, None, now)

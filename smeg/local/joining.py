@@ -116,8 +116,7 @@ class Joining:
 
     def contacts(self) -> tuple[Contact, ...]:
         """The contacts of the token. The one that let this node in comes first."""
-        admitting = next(contact for contact in self.token.contacts if contact.curve == self._contact.curve)
-        return tuple(dict.fromkeys((admitting, *self.token.contacts)))
+        return tuple(dict.fromkeys((self._contact, *self.token.contacts)))
 
     def poll(self, schedule: Schedule) -> list[Message]:
         if self.stage is not Stage.ASKING:
@@ -128,7 +127,7 @@ class Joining:
             return []
         if schedule.is_due(self._next_contact_at):
             curve = self._contact.curve
-            for endpoint in self._contact.places:
+            for endpoint in self._contact.dial_endpoints:
                 self._failures.setdefault(endpoint, "no answer")
             self._ask_next(now)
             if curve == self._contact.curve and now + ASK_TIMEOUT > self._give_up_at:
@@ -139,11 +138,10 @@ class Joining:
         return []
 
     def _ask_next(self, now: float) -> None:
-        if len(self.token.contacts) > 1:
-            self._contact_index = (self._contact_index + 1) % len(self.token.contacts)
+        self._contact_index = (self._contact_index + 1) % len(self.token.contacts)
         self._next_contact_at = now + ASK_TIMEOUT
         # A contact that has failed or refused before is asked again only after a while.
-        asked = any(endpoint in self._failures for endpoint in self._contact.places)
+        asked = any(endpoint in self._failures for endpoint in self._contact.dial_endpoints)
         self._ask_at = now + ASK_AGAIN if asked else now
 
     def _ask(self) -> list[Message]:
@@ -152,7 +150,7 @@ class Joining:
         proof = possession(self._keys.wireguard, contact.curve, raw)
         items = [self.token.admin.document.raw, self.token.invite.document.raw, raw, proof]
         return [
-            m.Dial(self.token.mesh, contact.curve, contact.places),
+            m.Dial(self.token.mesh, contact.curve, contact.dial_endpoints),
             m.SendGuest(self.token.mesh, m.Channel.JOIN, contact.curve, pack(Word.ASK, items)),
         ]
 
@@ -177,11 +175,11 @@ class Joining:
         else:
             self._timed_out_once.discard(message.endpoint)
         self._failures[message.endpoint] = message.reason
-        endpoints = self._contact.places
+        endpoints = self._contact.dial_endpoints
         if all(endpoint in self._failures for endpoint in endpoints):
             contacts = self.token.contacts
             failed = self._failures.keys() - self._timed_out_once
-            if all(endpoint in failed for contact in contacts for endpoint in contact.places):
+            if all(endpoint in failed for contact in contacts for endpoint in contact.dial_endpoints):
                 self._fail(self._nobody_answered())
             else:
                 self._ask_next(now)
@@ -194,7 +192,7 @@ class Joining:
         if word is Word.REFUSED and len(items) == 3:
             code, text, hint = map(_readable, items)
             if code in TRY_ANOTHER_CONTACT:
-                for endpoint in self._contact.places:
+                for endpoint in self._contact.dial_endpoints:
                     self._failures[endpoint] = text
                 self._ask_next(now)
             elif code in SERIAL_TOO_LOW and (serial := self._next_serial()) is not None:

@@ -23,7 +23,7 @@ class OwnRelay:
         self._members = Members()
         self._dead: frozenset[NodeKey] = frozenset()
         self._down_or_unheard: frozenset[NodeKey] = frozenset()
-        """Members whose daemon is down, or that this client does not hear."""
+        """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._silent: frozenset[NodeKey] = frozenset()
         self._unfit: frozenset[NodeKey] = frozenset()
         self._exits: frozenset[NodeKey] | None = None

@@ -115,22 +115,6 @@ class Ranks:
 class Members(Mapping[NodeKey, Member]):
     """`Members()` is empty. `of` and `change` make other tables."""
 
-    __slots__ = (
-        "_by_address",
-        "_by_curve",
-        "_declared_clients",
-        "_possible_peers",
-        "_release_1",
-        "_rings",
-        "_rings_are_current",
-        "_table",
-        "_without_calm",
-        "decrypting_relays",
-        "metered",
-        "ranks",
-        "rekeyed",
-    )
-
     def __init__(self) -> None:
         self._table: Map[NodeKey, Member] = Map()
         self._by_curve: Map[bytes, NodeKey] = Map()
@@ -180,7 +164,8 @@ class Members(Mapping[NodeKey, Member]):
             if member is not None:
                 table[key] = member
         made._table = table.finish()
-        made.metered = made._find_metered(self, changed)
+        if made.know_calm:
+            made.metered = _subset(self.metered, changed if self.know_calm else made._table, _is_metered)
         made._by_curve = _reindex(self._by_curve, _curve, changed, self._table, made._table)
         made._by_address = _reindex(self._by_address, _address, changed, self._table, made._table)
         made.ranks = self.ranks.change(come, gone)
@@ -198,52 +183,26 @@ class Members(Mapping[NodeKey, Member]):
            the roles decide which nodes watch each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        possible_peers, release_1, without_calm = self._possible_peers, self._release_1, self._without_calm
-        declared_clients, rekeyed, decrypting = (
-            set(self._declared_clients),
-            set(self.rekeyed),
-            set(self.decrypting_relays),
-        )
+        made._possible_peers, made._release_1 = self._possible_peers, self._release_1
+        made._without_calm = self._without_calm
         for key, member in changed.items():
             for each, step in ((self._table.get(key), -1), (member, 1)):
                 if each is not None:
-                    possible_peers += step * (each.certified.role is Role.PEER)
-                    release_1 += step * (each.record.protocol == 1)
-                    without_calm += step * (each.record.protocol < CALM_SINCE)
-            declared_clients.discard(key)
-            rekeyed.discard(key)
-            decrypting.discard(key)
-            if member is not None and member.certified.former is not None:
-                rekeyed.add(key)
-            if member is not None and _must_decrypt(member):
-                decrypting.add(key)
-            if member is not None and member.record.client and member.certified.role is Role.PEER:
-                declared_clients.add(key)
-        made._possible_peers, made._release_1, made._without_calm = possible_peers, release_1, without_calm
-        made.rekeyed = frozenset(rekeyed) if rekeyed != self.rekeyed else self.rekeyed
-        made.decrypting_relays = (
-            frozenset(decrypting) if decrypting != self.decrypting_relays else self.decrypting_relays
-        )
-        made._declared_clients = (
-            frozenset(declared_clients) if declared_clients != self._declared_clients else self._declared_clients
-        )
+                    made._possible_peers += step * (each.certified.role is Role.PEER)
+                    made._release_1 += step * (each.record.protocol == 1)
+                    made._without_calm += step * (each.record.protocol < CALM_SINCE)
+        made.rekeyed = _subset(self.rekeyed, changed, lambda member: member.certified.former is not None)
+        made.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
+        declared_clients = made._declared_clients = _subset(self._declared_clients, changed, _declares_client)
         if not declared_clients:
             return changed
-        as_clients = not release_1 and len(declared_clients) < possible_peers
+        as_clients = not made._release_1 and len(declared_clients) < made._possible_peers
         found = dict(changed)
         for key in declared_clients:
             member = found.get(key) or self._table[key]
             if member.acts_as_client != as_clients:
                 found[key] = replace(member, acts_as_client=as_clients)
         return found
-
-    def _find_metered(self, before: Members, changed: Mapping[NodeKey, Member | None]) -> frozenset[NodeKey]:
-        if not self.know_calm:
-            return NOBODY
-        examined = changed if before.know_calm else self._table
-        found = {key for key in examined if (member := self._table.get(key)) is not None and _is_metered(member)}
-        kept = before.metered.difference(examined) if before.metered else NOBODY
-        return before.metered if found | kept == before.metered else frozenset(found | kept)
 
     def holder(self, curve: bytes) -> NodeKey | None:
         """The member with this CURVE key. If two members claim it, the one with the lower node key."""
@@ -316,6 +275,19 @@ class Members(Mapping[NodeKey, Member]):
 
     def __contains__(self, key: object) -> bool:
         return key in self._table
+
+
+def _subset(
+    before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
+) -> frozenset[NodeKey]:
+    """A set of members, updated after a change. It is the same object if it has the same members."""
+    added = {key for key, member in changed.items() if member is not None and belongs(member)}
+    after = before.difference(changed) | added
+    return before if after == before else after
+
+
+def _declares_client(member: Member) -> bool:
+    return bool(member.record.client) and member.certified.role is Role.PEER
 
 
 def _must_decrypt(member: Member) -> bool:

@@ -8,10 +8,11 @@ deleted. Its folder is renamed instead. This module knows nothing about document
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from shutil import rmtree
 
+from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
@@ -23,14 +24,18 @@ from smeg.edges.disk.keyfiles import (
     write_secret,
 )
 from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
-from smeg.edges.disk.worked_endpoints import read_worked
-from smeg.errors import LocalError, Problem
+from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.stored import StoredMesh
 
 BACKED_UP = "backed-up"
 """An empty file in the folder. It says that a backup has the keys, too."""
 EXPORTED = "root-exported"
 """An empty file in the folder. It says that the root key is also in a file of its own somewhere else."""
+ENDPOINTS = "endpoints"
+"""A file with the endpoints at which WireGuard has answered after others had not, the latest first. It only saves time,
+so it is ignored if it cannot be read."""
+_ENDPOINTS_BYTES = 64 * 1024
+_UNUSABLE = "key-file-missing", "key-file-damaged"
 
 
 class MeshFolder:
@@ -54,7 +59,7 @@ class MeshFolder:
             self._commit_staged_keys(described.keys)
             wireguard = read_secret(self.path / "wireguard.key")
         except LocalError as error:
-            if error.problem.code not in ("key-file-missing", "key-file-damaged"):
+            if error.problem.code not in _UNUSABLE:
                 raise
             raise ValueError(error.problem.message) from error
         if x25519_public(wireguard) != described.keys["wireguard"]:
@@ -68,28 +73,31 @@ class MeshFolder:
             wireguard,
             described.admission,
             described.contacts,
-            _read_authority_key(self.path / "root.key", problems),
-            _read_authority_key(self.path / "admin.key", problems),
+            _read_key(self.path / "root.key", problems),
+            _read_key(self.path / "admin.key", problems),
             statics=described.statics,
             card=described.card,
             planned=described.planned_key(self._read_temporary_key("planned", described.keys)),
             former=described.former_key(self._read_temporary_key("former", described.keys)),
-            worked=read_worked(self.path),
+            worked=self._read_endpoints(),
             restored=described.restored,
             stale=described.stale,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:
         """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
-        if stem not in public:
-            return None
+        found = _read_key(self.path / f"{stem}.key") if stem in public else None
+        return found if found is not None and x25519_public(found) == public[stem] else None
+
+    def _read_endpoints(self) -> tuple[Endpoint, ...]:
         try:
-            found = read_secret(self.path / f"{stem}.key")
-        except LocalError as error:
-            if error.problem.code not in ("key-file-missing", "key-file-damaged"):
-                raise
-            return None
-        return found if x25519_public(found) == public[stem] else None
+            with open(self.path / ENDPOINTS, "rb") as file:
+                return tuple(map(parse_endpoint, file.read(_ENDPOINTS_BYTES).decode("ascii").splitlines()))
+        except (OSError, UnicodeDecodeError, RemoteError):
+            return ()
+
+    def write_endpoints(self, endpoints: Iterable[Endpoint]) -> None:
+        write_file(self.path / ENDPOINTS, "".join(f"{endpoint}\n" for endpoint in endpoints).encode(), PRIVATE_FILE)
 
     def has_only_keys(self) -> bool:
         """Whether this mesh has a root or admin key that is nowhere else. If the root key was exported, the admin key
@@ -117,14 +125,9 @@ class MeshFolder:
         private_folder(self.path)
         for stem, key in secrets(mesh).items():
             path = self.path / f"{stem}.key"
-            try:
-                if read_secret(path) == key:
-                    continue
-                path = beside(path, ".next")
-            except LocalError as error:
-                if error.problem.code not in ("key-file-missing", "key-file-damaged"):
-                    raise
-            write_secret(path, key)
+            present = _read_key(path)
+            if present != key:
+                write_secret(path if present is None else beside(path, ".next"), key)
 
     def describe(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
@@ -219,13 +222,13 @@ class MeshFolder:
         return aside
 
 
-def _read_authority_key(path: Path, problems: list[Problem]) -> Secret | None:
-    """Read a root or admin key. A mesh runs without them, so a damaged one is only reported."""
+def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | None:
+    """None if the key file is missing or damaged. Damage is added to `problems`."""
     try:
         return read_secret(path)
     except LocalError as error:
-        if error.problem.code == "key-file-damaged":
-            problems.append(error.problem)
-        elif error.problem.code != "key-file-missing":
+        if error.problem.code not in _UNUSABLE:
             raise
+        if problems is not None and error.problem.code == "key-file-damaged":
+            problems.append(error.problem)
     return None

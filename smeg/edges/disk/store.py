@@ -41,7 +41,6 @@ from smeg.edges.disk.keyfiles import (
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
-from smeg.edges.disk.worked_endpoints import write_worked
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
 from smeg.model.restored import REPLACED
@@ -211,7 +210,7 @@ class Store:
 
     def save_worked(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
         """Save the endpoints at which WireGuard has answered. Raises `LocalError`: `mesh-unknown`."""
-        write_worked(self._existing_folder(mesh).path, endpoints)
+        self._existing_folder(mesh).write_endpoints(endpoints)
 
     def forget_root(self, mesh: str) -> None:
         """Delete the root key of a mesh. Raises `LocalError` (`root-not-exported`) if it is nowhere else."""
