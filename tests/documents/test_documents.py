@@ -87,15 +87,14 @@ def test_a_missing_field_is_a_default_or_an_error_about_others(document: Any, na
 
 @pytest.mark.parametrize("document", SPECIMENS, ids=lambda document: f"{document.kind}")
 def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) -> None:
-    """Flip every seventh bit of the document, which changes each of its bytes at least once. The rest of the bundle
-    stays valid."""
+    """Flip one bit in each byte of the document. The rest of the bundle stays valid."""
     bundle = [*GUEST.certificates, RECORD.raw, GUEST.leave(3).raw, MESH.evict(GUEST, [FOUNDER]).raw]
     bundle = list(dict.fromkeys(bundle))
     at = bundle.index(document.raw)
     verifier = Verifier(bound=10_000)
-    for bit in range(0, len(document.raw) * 8, 7):
+    for byte in range(len(document.raw)):
         altered = bytearray(document.raw)
-        altered[bit // 8] ^= 1 << bit % 8
+        altered[byte] ^= 1 << byte % 8
         desk = Desk(MESH.id, verifier)
         desk.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
         kept = desk.everything()

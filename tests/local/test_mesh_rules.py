@@ -12,10 +12,11 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 from smeg.rules.reading import Rules
 from smeg.rules.signed_rules import rules_in
+from tests.local.worlds import UntracedWorld
 
 
 def made(seed: int, hosts: int) -> World:
-    world = World(seed, hosts, heartbeat_interval=1.0, repair_interval=2.0)
+    world = UntracedWorld(seed, hosts, heartbeat_interval=1.0, repair_interval=2.0)
     world.start()
     world.form()
     return world

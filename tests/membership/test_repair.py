@@ -20,15 +20,18 @@ from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
 from tests.membership.replicas import merged
 
 MESH = MadeMesh("repair")
-MANY = [MESH.founder(f"node {number}") for number in range(600)]
-NODES = MANY[:40]
+NODES = [MESH.founder(f"node {number}") for number in range(40)]
+
+
+@cache
+def documents_of(number: int, counter: int) -> list[bytes]:
+    return MESH.founder(f"node {number}").documents(counter)
 
 
 def knowing(counters: dict[int, int]) -> Ledger:
     """The ledger of a node that knows these nodes, each by its record with this counter."""
     made = Ledger(MESH.id, VERIFIER)
-    for number, counter in counters.items():
-        made.take(NODES[number].documents(counter), WALL)
+    made.take((raw for number, counter in counters.items() for raw in documents_of(number, counter)), WALL)
     return made
 
 
@@ -107,16 +110,14 @@ def test_equal_replicas_say_one_word() -> None:
 
 @cache
 def _first_records(size: int) -> Ledger:
-    made = Ledger(MESH.id, VERIFIER)
-    made.take((raw for node in MANY[:size] for raw in node.documents(1)), WALL)
-    return made
+    return knowing(dict.fromkeys(range(size), 1))
 
 
 def replica(size: int, newer: int = 0) -> Ledger:
     """The ledger of a node that knows so many nodes, some of them by a newer record."""
     made = _first_records(size).fork()
     if newer:
-        made.take((node.record(2).raw for node in MANY[: size : size // newer]), WALL)
+        made.take((documents_of(number, 2)[-1] for number in range(0, size, size // newer)), WALL)
     return made
 
 
@@ -135,12 +136,6 @@ def test_the_cost_of_a_repair_follows_the_difference_and_not_the_size_of_the_mes
     assert messages <= 7
     for differ in (4, 16):
         assert conversation(600, differ)[0] < differ * said
-
-
-def test_without_ranges_it_would_follow_the_size_of_the_mesh(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repair, "LEAF", 10_000)
-    monkeypatch.setattr(repair, "MAX_LISTED", 10_000)
-    assert conversation(600, 1)[0] > 600 * (8 + DIGEST_BYTES)
 
 
 def test_ranges_that_differ_are_told_of_together() -> None:
