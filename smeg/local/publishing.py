@@ -181,7 +181,7 @@ class Publishing:
             self._writer.set_identity(wanted, self.settings.provisional)
 
     def write_card(self, card: NodeProfile, now: float) -> Document:
-        """Write a record with this card, to be published at once. Raises `LocalError` if the card does not fit."""
+        """Write a record with this profile, to be published at once. Raises `LocalError` if it does not fit."""
         self.writer.set_card(card)
         document = self.writer.revise()
         assert document is not None, "the card has changed"

@@ -1,5 +1,4 @@
-"""The card, in which a user describes a node: which texts fit into a record, and that all members know them, even after
-a crash."""
+"""The profile of a node: its alias, description and services are read as they were written, and reach all members."""
 
 from __future__ import annotations
 
