@@ -36,7 +36,7 @@ ADDED, REMOVED, CHANGED, RULES = "admin-added", "admin-removed", "changed", "rul
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class HistoryEntry:
     at: int
     """seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
     what: str
@@ -55,13 +55,13 @@ class Entry:
         return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
 
 
-def entries(ledger: Ledger) -> list[Entry]:
+def entries(ledger: Ledger) -> list[HistoryEntry]:
     """All entries, the oldest first."""
     found = [*_node_entries(ledger), *_admin_entries(ledger)]
     return sorted(found, key=lambda entry: (entry.at, entry.what, entry.about, entry.by))
 
 
-def _node_entries(ledger: Ledger) -> Iterator[Entry]:
+def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
     """The entries for nodes that were admitted, were changed, or left."""
     for node, record in ledger.replica.records.items():
         certified = ledger.chain.certified(record.credential)
@@ -74,15 +74,15 @@ def _node_entries(ledger: Ledger) -> Iterator[Entry]:
         countersigner, renewal = certified.countersigner or admin.key, certificate.renewal
         last = read[-1]
         at = last.at if isinstance(last, Countersignature) else certified.serial
-        yield Entry(at, "admitted", node, countersigner)
+        yield HistoryEntry(at, "admitted", node, countersigner)
         if renewal is not None:
             rekeyed = ", new WireGuard key" if renewal.former is not None else ""
-            yield Entry(renewal.at, CHANGED, node, admin.key, _describe_grant(certified.grant) + rekeyed)
+            yield HistoryEntry(renewal.at, CHANGED, node, admin.key, _describe_grant(certified.grant) + rekeyed)
     for node, leave in ledger.replica.leaves.items():
-        yield Entry(leave.at, "left", node, node)
+        yield HistoryEntry(leave.at, "left", node, node)
 
 
-def _admin_entries(ledger: Ledger) -> Iterator[Entry]:
+def _admin_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
     """The entries for documents that admins and the root key have signed."""
     appointed = set()
     for document in ledger.replica.admin_documents.values():
@@ -92,21 +92,23 @@ def _admin_entries(ledger: Ledger) -> Iterator[Entry]:
         match document:
             case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
                 appointed.update([about.key] if document.appoints else [])
-                yield Entry(at or about.serial, ADDED if document.appoints else REMOVED, about.key, signer)
+                yield HistoryEntry(at or about.serial, ADDED if document.appoints else REMOVED, about.key, signer)
             case SettingPart(part=0) if document.setting == SETTING:
-                yield Entry(at, RULES, signer, signer, f"version {document.serial}")
+                yield HistoryEntry(at, RULES, signer, signer, f"version {document.serial}")
             case InviteEnd():
                 invite = ledger.chain.issuer(document.invite)
                 expired = isinstance(invite, InviteCertificate) and is_expiry(document, invite)
                 detail = "it had expired" if expired else ""
-                yield Entry(at, "token-cancelled", document.invite[:PREFIX_BYTES], signer, detail)
+                yield HistoryEntry(at, "token-cancelled", document.invite[:PREFIX_BYTES], signer, detail)
             case NodeEviction() if not isinstance(document, LastingEviction):
-                yield Entry(at, "evicted", document.node, signer, document.document.fields().text("reason", 4096, ""))
+                yield HistoryEntry(
+                    at, "evicted", document.node, signer, document.document.fields().text("reason", 4096, "")
+                )
     for admin in ledger.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
             appointed.add(admin.key)
-            yield Entry(admin.serial, ADDED, admin.key, admin.root)
+            yield HistoryEntry(admin.serial, ADDED, admin.key, admin.root)
 
 
 def _describe_grant(grant: Grant) -> str:
@@ -114,13 +116,13 @@ def _describe_grant(grant: Grant) -> str:
     return f"{grant.role.value}{exit_too}{''.join(f', {prefix}' for prefix in grant.prefixes)}"
 
 
-def ids(found: Iterable[Entry]) -> frozenset[bytes]:
+def ids(found: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists. Changes are not listed: nobody can leave one out, because the record
     of the node names the new certificate. Changed rules are not either, because older versions do not know them."""
     return frozenset(entry.id for entry in found if entry.what not in (CHANGED, RULES))
 
 
-def lacking(ledger: Ledger, found: Iterable[Entry]) -> tuple[int, int]:
+def lacking(ledger: Ledger, found: Iterable[HistoryEntry]) -> tuple[int, int]:
     """How many entries in the lists of the admins are missing here, and when the newest list was signed (0 if there is
     none)."""
     admins, documents = ledger.roster.admins(), ledger.replica.admin_documents
