@@ -25,8 +25,7 @@ from scenarios.playing.verdicts import Play
 from scenarios.real.abilities import find_out
 from scenarios.real.stage import RealStage
 from scenarios.reports import report as report_page
-from scenarios.script.again import legible
-from scenarios.script.files import find, library
+from scenarios.script.files import find, legible, library
 from scenarios.script.model import LARGEST
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read

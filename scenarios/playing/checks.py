@@ -46,8 +46,8 @@ class Checks:
     _pairs: dict[int, tuple[tuple[tuple[str, ...], ...], list[Pair]]] = field(default_factory=dict)
     """By check: the senders and receivers, and the pairs that were chosen."""
     _sent: deque[tuple[float, Mapping[str, tuple[int, int]]]] = field(default_factory=deque)
-    """Times, and what each host had sent by then. The first entry is at least `RATED` seconds old, if there is one of
-    that age."""
+    """Times, and what each host had sent by then. The first entry is at least `RATE_WINDOW` seconds old, if there is
+    one of that age."""
     _busiest: tuple[float, str] = (0.0, "")
     """The highest rate so far in messages a second, and the host that sent at this rate."""
 
@@ -142,7 +142,7 @@ class Checks:
         return wrong
 
     def _known(self, check: e.KnownByAll, event: int | None) -> str:
-        mesh, index = self.script.mesh(check.mesh), self.script.place(check.event) if check.event else event
+        mesh, index = self.script.mesh(check.mesh), self.script.index_of(check.event) if check.event else event
         if index is None or index not in self.acts:
             return f"{check.event or 'the event'} has not happened yet"
         action, subjects = self.acts[index], self.chooser.subjects[index]
@@ -238,17 +238,17 @@ class Checks:
         if not self._limits_rate():
             return
         now, sent = self.stage.now, self.stage.sent()
-        while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATED:
+        while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATE_WINDOW:
             self._sent.popleft()
         since, before = self._sent[0]
         if now > self._sent[-1][0]:
             self._sent.append((now, dict(sent)))
-        if now >= since + e.RATED:
+        if now >= since + e.RATE_WINDOW:
             most, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
             self._busiest = max(self._busiest, (most / (now - since), host))
 
     def _limits_rate(self) -> bool:
-        return any(isinstance(one, e.Bounded) and one.rate for one in self.script.all_checks_and_actions())
+        return any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks())
 
     # Packets.
 

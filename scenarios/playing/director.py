@@ -296,7 +296,7 @@ class Director:
         counts."""
         for index, one in enumerate(self._script.expect):
             if one.when is When.EVENTUALLY and index not in self._verdicts:
-                yield index, one, self._script.place(one.after)
+                yield index, one, self._script.index_of(one.after)
 
     def _check_eventually(self) -> None:
         now = self._stage.now

@@ -84,7 +84,7 @@ class HostChooser:
             case s.Named(name):
                 return [name] if name in truth.groups else self._group(name)
             case s.Of(event):
-                return self.subjects.get(self._script.place(event), ())
+                return self.subjects.get(self._script.index_of(event), ())
             case s.OfRole(role):
                 return [host for host in truth.hosts if truth.roles[host] == role]
             case s.Leader(mesh):

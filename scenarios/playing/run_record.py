@@ -15,7 +15,7 @@ import orjson
 
 from scenarios.playing.stage import Limit
 from scenarios.playing.verdicts import Play
-from scenarios.script.again import again, legible
+from scenarios.script.files import again, legible
 from scenarios.script.model import LARGEST, SMALLEST, Script
 from scenarios.script.reading import parse
 from smeg import __version__

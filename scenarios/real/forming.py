@@ -61,7 +61,7 @@ class MeshBuilder:
 
     def _form(self, mesh: str, founder: RealHost, others: Sequence[RealHost], done: list[str]) -> None:
         grant: dict[str, object] = {}
-        if any(group.advertises for group in self._script.hosts):
+        if self._script.has_exits:
             grant = {"exit": True, "prefixes": ["::/0"]}
         by_role: dict[str, list[RealHost]] = {}
         for host in others:

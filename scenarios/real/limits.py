@@ -10,7 +10,7 @@ from scenarios.real.abilities import Abilities
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Event, Script
-from scenarios.script.selectors import Named, OfRole, Part, Selection, Some
+from scenarios.script.selectors import OfRole, Selection
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
 FARTHEST = 0.4
@@ -66,22 +66,9 @@ def _slow(line: int, what: str, able: Abilities) -> Limit:
 def moves_peers(script: Script) -> bool:
     """Whether the script may change the address of a peer. Peers are dialled, so others have to learn the new
     address."""
-    chosen = (event.action.hosts for event in script.timeline if isinstance(event.action, a.Roam))
-    return any(not _only_clients(script, selection) for selection in chosen)
-
-
-def _only_clients(script: Script, selection: Selection) -> bool:
-    roles = {group.name: group.role for group in script.hosts}
-    for one in selection:
-        match one:
-            case OfRole("client"):
-                continue
-            case Named(name) | Part(_, name) | Some(_, name):
-                if roles.get(name, roles.get(name.rpartition("-")[0])) != "client":
-                    return False
-            case _:
-                return False
-    return True
+    roams = (event.action for event in script.timeline if isinstance(event.action, a.Roam))
+    moved = tuple(selector for roam in roams for selector in roam.hosts if selector != OfRole("client"))
+    return any(group.role == "peer" for group in script.possible_groups(Selection(moved)))
 
 
 def needs_slow_links(script: Script) -> bool:

@@ -116,7 +116,7 @@ class RealStage:
 
     def _make_hosts(self, world: World, observer: Observer) -> None:
         settings: dict[str, object] = {**self._script.settings, "backend": self._able.backend}
-        if any(DEFAULT in group.advertises for group in self._groups.values()):
+        if any(DEFAULT in group.advertises for group in self._script.hosts):
             settings["acceptDefaults"] = True
         uses, roams = self._script.uses, moves_peers(self._script)
         for number, (name, group) in enumerate(self._groups.items(), 1):
@@ -132,7 +132,7 @@ class RealStage:
             self.views[name] = Views(self._reactor, host, observer, self._patience, uses(e.Bounded))
 
     def _wait_until_idle(self) -> None:
-        routed = len(self._script.meshes) > 1 or any(group.advertises for group in self._groups.values())
+        routed = len(self._script.meshes) > 1 or self._script.has_exits
         quiet = SETTLED * (2 if routed else 1)
         since = time.monotonic()
 

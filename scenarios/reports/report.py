@@ -20,8 +20,7 @@ from scenarios.reports import curves as curves
 from scenarios.reports import strips as strips
 from scenarios.reports.markup import seconds, tag, volume, words
 from scenarios.reports.run import RunData, told
-from scenarios.script.again import again, legible
-from scenarios.script.files import LIBRARY
+from scenarios.script.files import LIBRARY, again, legible
 from smeg.errors import LocalError
 
 PAGE = Path(__file__).parent / "page"

@@ -1,8 +1,7 @@
 """The verbs of a script: everything that can be done to hosts and to the network between them.
 
-Each verb is one class. Its docstring is its description in the documentation, and its fields are the fields of the
-verb. The value of the first field can be written alone: `kill: leader`. The reader, the schema for editors and the
-tables in the documentation follow from these classes.
+Each verb is one class, `PowerOff` for `power-off`. Its docstring is its description in the schema for editors, and its
+fields are the fields of the verb. The value of the first field can be written alone: `kill: leader`.
 """
 
 from __future__ import annotations
@@ -11,16 +10,14 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from scenarios.script.selectors import EVERYONE, Selection
-from scenarios.script.values import Count, Factor, MeshName, Offset, Seconds, Share, Sides
+from scenarios.script.values import FIRST, Count, Factor, Mesh, Offset, Seconds, Share, Sides, by_word
 
 Hosts = Annotated[Selection, "which hosts"]
 Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
 Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"]
 LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
-Mesh = Annotated[MeshName, "which mesh; by default the first one"]
 FOREVER = Seconds(0.0)
 AT_ONCE = Seconds(0.0)
-FIRST = MeshName("")
 AWAY, AN_HOUR, BETWEEN_PACKETS = Seconds(1.0), Seconds(3600.0), Seconds(0.5)
 FLAP_DOWN, FLAP_UP = Seconds(2.0), Seconds(5.0)
 RULES = {True: "allow: [{from: all}]", False: "allow: []"}
@@ -294,19 +291,8 @@ Action = (
     | Duplicate | Reorder | Flap | Roam | NatRebind | Clock | DiskFull | CorruptState | CopyState | Join | Leave
     | Invite | Evict | MakeAdmin | Rules | Advertise | Withdraw | Traffic
 )  # fmt: skip
-VERBS: dict[str, type[Action]] = {
-    "start": Start, "stop": Stop, "kill": Kill, "power-off": PowerOff, "pause": Pause, "resume": Resume,
-    "restart": Restart, "partition": Partition, "heal": Heal, "isolate": Isolate, "block": Block,
-    "loss": Loss, "delay": Delay, "duplicate": Duplicate, "reorder": Reorder, "flap": Flap,
-    "roam": Roam, "nat-rebind": NatRebind, "clock": Clock,
-    "disk-full": DiskFull, "corrupt-state": CorruptState,
-    "copy-state": CopyState, "join": Join, "leave": Leave, "invite": Invite,
-    "evict": Evict, "make-admin": MakeAdmin, "rules": Rules,
-    "advertise": Advertise, "withdraw": Withdraw, "traffic": Traffic,
-}  # fmt: skip
-WORDS: dict[type[Action], str] = {kind: word for word, kind in VERBS.items()}
-
-
+VERBS: dict[str, type[Action]] = by_word(Action)
+WORDS = {kind: word for word, kind in VERBS.items()}
 GONE = (Stop, Kill, PowerOff, Pause)
 BACK = (Start, Resume, Restart)
 """Actions after which hosts are gone, or back."""

@@ -1,24 +1,22 @@
 """The checks of a script: everything that can be expected of a world.
 
-Like the verbs, each check is one class. The reader, the schema and the tables in the documentation follow from these
-classes. `scenarios/playing/checks.py` carries the checks out.
+Like the verbs, each check is one class. `scenarios/playing/checks.py` carries the checks out.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from ipaddress import IPv6Network
-from typing import Annotated
+from typing import Annotated, Literal
 
 from scenarios.script.selectors import EVERYONE, Selection
-from scenarios.script.values import Count, EventName, Factor, Mebibytes, MeshName, Path, ProblemCode, Seconds
+from scenarios.script.values import FIRST, Count, EventName, Factor, Mebibytes, Mesh, ProblemCode, Seconds, by_word
 
-FIRST = MeshName("")
+PathKind = Literal["direct", "relay", "tcp"]
 LAST = EventName("")
-RATED = 10.0
+RATE_WINDOW = 10.0
 """seconds. The message rate of a host is measured over at least this time."""
 QUEUE, MEMORY, ANY_RATE = Count(10_000), Mebibytes(100), Count(0)
-Mesh = Annotated[MeshName, "which mesh; by default the first one"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +57,7 @@ class Unreachable:
 class ByPath:
     """Packets from each of these hosts arrive at each of the others by this path, and `members` shows it."""
 
-    path: Annotated[Path, "`direct`, `relay` by way of others, or `tcp` where UDP is blocked"]
+    path: Annotated[PathKind, "`direct`, `relay` by way of others, or `tcp` where UDP is blocked"]
     hosts: Annotated[Selection, "who sends, of the running ones"] = EVERYONE
     to: Annotated[Selection, "to whom, of the running ones"] = EVERYONE
 
@@ -147,14 +145,7 @@ Check = (
     Converged | KnownByAll | Reachable | Unreachable | ByPath | OneLeader | NoLiveNodePruned | NoLoop | SharesWithin
     | LeadsThrough | SameAddress | NoInterfaceLeft | Bounded | Told | Outage
 )  # fmt: skip
-CHECKS: dict[str, type[Check]] = {
-    "converged": Converged, "known-by-all": KnownByAll, "reachable": Reachable, "unreachable": Unreachable,
-    "by-path": ByPath,
-    "one-leader": OneLeader, "no-live-node-pruned": NoLiveNodePruned, "no-loop": NoLoop,
-    "shares-within": SharesWithin, "leads-through": LeadsThrough,
-    "same-address": SameAddress, "no-interface-left": NoInterfaceLeft,
-    "bounded": Bounded, "told": Told, "outage": Outage,
-}  # fmt: skip
+CHECKS: dict[str, type[Check]] = by_word(Check)
 OF_ALL_TIME = (NoLiveNodePruned, NoLoop, Bounded, Outage)
 """Checks of the whole run. Once one of them has failed, it never holds again."""
-WORDS: dict[type[Check], str] = {kind: word for word, kind in CHECKS.items()}
+WORDS = {kind: word for word, kind in CHECKS.items()}

@@ -8,14 +8,16 @@ from dataclasses import dataclass, field
 from enum import Enum
 from ipaddress import IPv6Network
 from math import floor
-from typing import Literal
+from typing import Annotated, Literal
 
 from scenarios.script.actions import Action, Flap
 from scenarios.script.expectations import Check
+from scenarios.script.selectors import Named, Part, Selection, Some
 from scenarios.script.values import Seconds, Share
 from smeg.errors import LocalError
 
 REST = "rest"
+GroupSize = int | Share | Literal["rest"]
 NO_TIME, LASTS = Seconds(0.0), Seconds(10.0)
 NO_LOSS = Share(0.0)
 SETTINGS = {
@@ -46,27 +48,27 @@ class Group:
     """Hosts of one kind, called `NAME-1`, `NAME-2` and so on."""
 
     name: str
-    count: int | Share | Literal["rest"]
-    role: Literal["peer", "client"] = "peer"
-    nat: bool = False
-    ports: Literal["kept", "random"] = "kept"
-    """Whether the NATs of these hosts keep ports as they are, or use another port for each destination."""
-    lan: Literal["own", "shared"] = "own"
-    """`own`: each host has a NAT of its own. `shared`: all of them are in one network behind one NAT."""
-    firewall: bool = False
-    udp: bool = True
-    latency: Seconds = NO_TIME
-    """The additional latency of the hosts' links, in each direction."""
-    loss: Share = NO_LOSS
-    families: Literal["both", "ipv4", "ipv6"] = "both"
-    begins: Begins = Begins.MEMBER
-    advertises: tuple[IPv6Network, ...] = ()
-    """The networks behind each host."""
-    certified: Seconds = NO_TIME
-    """How long the hosts' certificates are valid, counted from the moment at which the meshes are formed and idle. 0
-    means as long as the mesh's."""
-    speaks: Literal["this", "later"] = "this"
-    """The version of the daemons. A later one sends fields and messages that this one does not know."""
+    count: Annotated[GroupSize, "how many hosts; `rest` is what the other groups leave"]
+    role: Annotated[Literal["peer", "client"], "as in the configuration of the daemon"] = "peer"
+    nat: Annotated[bool, "whether each is behind a NAT of its own; for clients"] = False
+    ports: Annotated[
+        Literal["kept", "random"],
+        "kept: their NATs leave ports as they are; random: they use another port for each destination",
+    ] = "kept"
+    lan: Annotated[Literal["own", "shared"], "shared: all of them are behind one NAT, in one network"] = "own"
+    firewall: Annotated[bool, "whether a firewall drops packets from outside that are not answers; for clients"] = False
+    udp: Annotated[bool, "whether UDP, which WireGuard uses, gets through"] = True
+    latency: Annotated[Seconds, "latency of their links in each direction, added to the usual one"] = NO_TIME
+    loss: Annotated[Share, "share of the messages that their links lose"] = NO_LOSS
+    families: Annotated[Literal["both", "ipv4", "ipv6"], "the address families of their links"] = "both"
+    begins: Annotated[Begins, "member; outside: a daemon without a mesh; off: a member whose host is switched off"] = (
+        Begins.MEMBER
+    )
+    advertises: Annotated[tuple[IPv6Network, ...], "the network behind each of them"] = ()
+    certified: Annotated[Seconds, "how long their certificates are valid; 0 is as long as the mesh's"] = NO_TIME
+    speaks: Annotated[
+        Literal["this", "later"], "the version; a later one sends messages that this one does not know"
+    ] = "this"
     line: int = field(default=1, compare=False)
     """The line in the script."""
 
@@ -134,7 +136,7 @@ class Script:
     def group(self, name: str) -> Group:
         return next(group for group in self.hosts if group.name == name)
 
-    def place(self, event: str) -> int:
+    def index_of(self, event: str) -> int:
         """The position of the event with this name in the timeline. If something refers to an event, its name is
         unique. An empty name means the last event. Returns -1 if there is no such event."""
         if not event:
@@ -157,7 +159,18 @@ class Script:
 
     def mesh(self, name: str) -> str:
         """An empty name means the first mesh."""
-        return name or next(iter(self.meshes))
+        return name or next(iter(self.meshes), "")
+
+    def possible_groups(self, selection: Selection) -> list[Group]:
+        """The groups whose hosts a selection may mean, judged by the names in it."""
+        names: set[str] = set()
+        for selector in selection:
+            match selector:
+                case Named(name) | Part(_, name) | Some(_, name) if name:
+                    names |= {name, group_of(name)}
+                case _:
+                    return list(self.hosts)
+        return [group for group in self.hosts if group.name in names]
 
     def first_members(self, mesh: str, nodes: int) -> list[str]:
         """The hosts that are members at the start. The founder comes first: the first peer that is up."""
@@ -169,13 +182,14 @@ class Script:
         """By mesh: the host that creates it."""
         return {mesh: self.first_members(mesh, nodes)[0] for mesh in self.meshes}
 
-    def all_checks_and_actions(self) -> list[Action | Check]:
-        conditions = [event.after for event in self.timeline if event.after is not None]
-        return [*(event.action for event in self.timeline), *(one.check for one in self.expect), *conditions]
+    def actions_and_checks(self) -> list[tuple[int, Action | Check]]:
+        """Each with its line."""
+        of_events = [(event.line, item) for event in self.timeline for item in (event.action, event.after) if item]
+        return [*of_events, *((one.line, one.check) for one in self.expect)]
 
     def uses(self, *kinds: type[Action | Check]) -> bool:
         """Whether the script has an action or a check of one of these kinds."""
-        return any(isinstance(each, kinds) for each in self.all_checks_and_actions())
+        return any(isinstance(each, kinds) for _, each in self.actions_and_checks())
 
     def meshes_of(self, group: Group) -> tuple[str, ...]:
         """The meshes in which the hosts of a group are members at the start."""
@@ -183,6 +197,11 @@ class Script:
             return ()
         bridged = self.bridges.get(group.name, ())
         return tuple(mesh for mesh, groups in self.meshes.items() if group.name in groups or mesh in bridged)
+
+    @property
+    def has_exits(self) -> bool:
+        """Whether a host advertises a network."""
+        return any(group.advertises for group in self.hosts)
 
     @property
     def fixed(self) -> int:
@@ -217,6 +236,10 @@ class Script:
         for group in self.hosts:
             for number in range(1, counts[group.name] + 1):
                 yield f"{group.name}-{number}", group
+
+
+def group_of(host: str) -> str:
+    return host.rpartition("-")[0]
 
 
 def _counted(group: Group, nodes: int) -> int:

@@ -3,14 +3,14 @@ Every mistake is collected with its line."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from typing import Any
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from scenarios.script.tables import DURATION, Spec
-from scenarios.script.values import Kind, Seconds
+from scenarios.script.tables import DURATION, Spec, specs
+from scenarios.script.values import Kind, Seconds, Sides
 from smeg.config.yaml_nodes import line_of, plain, shape
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader
 
@@ -23,7 +23,7 @@ SUGGESTIONS = 50
 class NodeReading(YamlReader):
     def __init__(self, text: str) -> None:
         super().__init__(text)
-        self.read: dict[str, Any] = {}
+        self._partly_read: dict[str, Any] = {}
         """The fields that could be read of the last verb, check or group."""
         self._suggestions = SUGGESTIONS
 
@@ -75,7 +75,7 @@ class NodeReading(YamlReader):
     def _spec(self, spec: Spec, node: Node, location: str) -> Iterator[Any]:
         """Yields the value of a field. If it is wrong, the mistake is noted and nothing is yielded."""
         before = len(self.mistakes)
-        if spec.sides:
+        if spec.type is Sides:
             made: Any = tuple(self._values(side, location, spec.kind) for side in self._items(node, location, MAX_LIST))
         elif spec.kind.many:
             made = self._values(node, location, spec.kind)
@@ -85,13 +85,11 @@ class NodeReading(YamlReader):
         if len(self.mistakes) == before:
             yield made
 
-    def _build(
-        self, of: Callable[..., Any], table: tuple[Spec, ...], node: Node, location: str, line: int
-    ) -> Any | None:
+    def _build(self, of: type, node: Node, location: str, line: int, /, **fixed: Any) -> Any | None:
         """Build a verb, a check or a group from a mapping of its fields, or from the value of its first field alone. If
         something is wrong, the mistake is noted and None is returned."""
-        before = len(self.mistakes)
-        arguments: dict[str, Any] = {}
+        before, table = len(self.mistakes), specs(of)
+        arguments = dict(fixed)
         if isinstance(node, MappingNode):
             entries = self._known(node, location, [spec.key for spec in table])
             for spec in table:
@@ -106,5 +104,5 @@ class NodeReading(YamlReader):
         if missing and len(self.mistakes) == before:
             spec = missing[0]
             self.add_mistake(line, location, f"does not say {spec.key}", spec.kind.expected)
-        self.read = arguments
+        self._partly_read = arguments
         return of(**arguments) if len(self.mistakes) == before else None

@@ -9,20 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
-from functools import partial
 from pathlib import Path
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from scenarios.script.actions import VERBS, Heal
-from scenarios.script.checking import check
+from scenarios.script.checking import ScriptChecker
 from scenarios.script.expectations import CHECKS, Check
 from scenarios.script.files import library
-from scenarios.script.model import LARGEST, REST, SETTINGS, SMALLEST, Event, Expectation, Group, Script, When
-from scenarios.script.names import MistakeLog
+from scenarios.script.model import LARGEST, LASTS, REST, SETTINGS, SMALLEST, Event, Expectation, Group, Script, When
 from scenarios.script.nodes import MAX_LIST, NodeReading
-from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, GROUP, LABEL, SIZE, TEXT, TOP, specs
-from scenarios.script.values import Seconds, nearest_name
+from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, SIZE, TEXT, TOP
+from scenarios.script.values import LABEL, Seconds, nearest_name
 from smeg.config.yaml_nodes import line_of, plain
 from smeg.config.yaml_reader import read_as_meant
 from smeg.decoding import decode
@@ -70,7 +68,7 @@ class Reading(NodeReading):
             self._settings(entries.get("settings")),
             self._timeline(entries.get("timeline")),
             self._expect(entries.get("expect")),
-            self._seconds(entries, "lasts", 10.0),
+            self._seconds(entries, "lasts", LASTS),
             self._source,
         )
         if "nodes" not in entries and script.fixed >= SMALLEST:
@@ -78,15 +76,10 @@ class Reading(NodeReading):
         if not SMALLEST <= script.nodes <= LARGEST:
             line = entries["nodes"][0] if "nodes" in entries else 1
             self.add_mistake(line, "nodes", f"is {script.nodes}", f"{SMALLEST} to {LARGEST}")
-        for group in groups:
-            self._group_makes_sense(group)
-        where = {
-            **{f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()},
-            **{f"bridges.{group}": line for group, (line, _) in bridges.items()},
-        }
-        findings = MistakeLog(where, self.add_mistake, self._did_you_mean)
+        lines = {f"meshes.{mesh}": line for mesh, (line, _) in meshes.items()}
+        lines |= {f"bridges.{group}": line for group, (line, _) in bridges.items()}
         if groups:
-            check(script, findings)
+            ScriptChecker(script, lines, self.add_mistake, self._did_you_mean).check()
         self.script = script
 
     # Parts of a script.
@@ -103,10 +96,9 @@ class Reading(NodeReading):
         for name, (line, node) in entries.items():
             location = f"hosts.{plain(name)}"
             for label in self._label(name, line, location):
-                made = partial(Group, label, line=line)
                 # If a group has a mistake, go on with its name and with everything else that could be read.
-                group = self._build(made, GROUP, node, location, line)
-                groups.append(group or made(**{"count": REST, **self.read}))
+                group = self._build(Group, node, location, line, name=label, line=line)
+                groups.append(group or Group(**{"count": REST, **self._partly_read}))
         if not groups and not self.mistakes:
             self.add_mistake(entry[0], "hosts", "has no group", "at least one")
         return tuple(groups)
@@ -116,23 +108,6 @@ class Reading(NodeReading):
             yield str(LABEL.read(name))
         except ValueError as error:
             self.add_mistake(line, location, str(error), LABEL.expected)
-
-    def _group_makes_sense(self, group: Group) -> None:
-        line, location = group.line, f"hosts.{group.name}"
-        if group.nat and group.role == "peer":
-            self.add_mistake(
-                line, location, "is a peer behind a NAT", "role: client, because others cannot connect to it"
-            )
-        if group.firewall and group.role == "peer":
-            self.add_mistake(
-                line, location, "is a peer behind a firewall", "role: client, because others cannot connect to it"
-            )
-        if not group.nat and (group.ports != "kept" or group.lan != "own"):
-            self.add_mistake(line, location, "describes its NAT but has none", "nat: yes")
-        if group.nat and group.families == "ipv6":
-            self.add_mistake(line, location, "is behind a NAT and has no IPv4", "families: ipv4")
-        if group.count == 0:
-            self.add_mistake(line, location, "has no hosts", "a count of at least 1")
 
     def _lists(
         self, entry: tuple[int, Node] | None, location: str, what: str, most: int
@@ -173,7 +148,7 @@ class Reading(NodeReading):
         verb, action = "", None
         if len(found) == 1:
             ((verb, at, value_node),) = found
-            action = self._build(VERBS[verb], specs(VERBS[verb]), value_node, verb, at)
+            action = self._build(VERBS[verb], value_node, verb, at)
         elif found or len(self.mistakes) == before:
             summary = " and ".join(verb for verb, _, _ in found) if found else "no verb"
             self.add_mistake(line, "timeline", f"has {summary} in one entry", f"one of {', '.join(VERBS)}")
@@ -204,7 +179,7 @@ class Reading(NodeReading):
                     line, location, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS)
                 )
                 return None
-            return self._build(CHECKS[node.value], specs(CHECKS[node.value]), ScalarNode("", ""), node.value, line)
+            return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
         entries = self._known(node, location, [*(about or ()), *CHECKS], "a check, or a mapping with one")
         found = [check for check in CHECKS if check in entries]
@@ -214,7 +189,7 @@ class Reading(NodeReading):
                 self.add_mistake(line, location, f"has {summary} in one entry", f"one of {', '.join(CHECKS)}")
             return None
         (word,) = found
-        return self._build(CHECKS[word], specs(CHECKS[word]), entries[word][1], word, entries[word][0])
+        return self._build(CHECKS[word], entries[word][1], word, entries[word][0])
 
     def _expect(self, entry: tuple[int, Node] | None) -> tuple[Expectation, ...]:
         if entry is None:

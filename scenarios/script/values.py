@@ -10,9 +10,9 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
-from ipaddress import AddressValueError, IPv6Network, NetmaskValueError
+from ipaddress import IPv6Network
 from math import ceil
-from typing import Any, NewType
+from typing import Annotated, Any, NewType, get_args
 
 from scenarios.script.selectors import FORMS, Selection, read_selector
 from smeg import notation
@@ -28,12 +28,12 @@ Count = NewType("Count", int)
 Mebibytes = NewType("Mebibytes", int)
 MeshName = NewType("MeshName", str)
 """The name of a mesh. Empty for the first mesh, or the only one."""
+Mesh = Annotated[MeshName, "which mesh; by default the first one"]
+FIRST = MeshName("")
 EventName = NewType("EventName", str)
 """The name of an event in the timeline. Empty for the last event."""
 ProblemCode = NewType("ProblemCode", str)
 """The code by which a daemon names a problem."""
-Path = NewType("Path", str)
-"""`direct`, `relay` or `tcp`, as `members` shows it."""
 Sides = NewType("Sides", tuple[Selection, ...])
 """The sides of a partition, each with its hosts."""
 
@@ -43,7 +43,6 @@ MIB = 1024 * 1024
 MOST = 100_000
 """The highest number that a script can contain, for example of hosts or messages."""
 NAME = re.compile(r"[a-z]([a-z0-9-]{0,38}[a-z0-9])?")
-NAME_WORDS = "a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end"
 _NUMBER = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
 
 
@@ -62,12 +61,6 @@ class Kind:
     """Whether a list of values is accepted, too."""
     prose: bool = False
     """Whether the value is free text, which is taken exactly as it is written."""
-
-    def schema(self) -> dict[str, Any]:
-        text: dict[str, Any] = {"type": "string"}
-        if self.pattern:
-            text["pattern"] = f"^(?:{self.pattern})$"
-        return text if self.number is None else {"anyOf": [self.number, text]}
 
 
 def seconds(text: str) -> Seconds:
@@ -134,26 +127,26 @@ def nearest_name(text: str) -> str:
 def prefix(text: str) -> IPv6Network:
     try:
         found = IPv6Network(text)
-    except (AddressValueError, NetmaskValueError, ValueError):
+    except ValueError:
         raise ValueError(f"{shown(text)} is no IPv6 prefix") from None
     if found.network_address.scope_id is not None:
         raise ValueError(f"{shown(text)} has a zone")
     return found
 
 
-def one_of(*words: str) -> Callable[[str], str]:
+def one_of(*words: str) -> Kind:
     def read(text: str) -> str:
         if text not in words:
             near = get_close_matches(text[:64], words, 1)
             raise ValueError(f"{shown(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
         return text
 
-    return read
+    return Kind(f"one of {', '.join(words)}", read, "|".join(words))
 
 
-def words(*choices: str) -> Kind:
-    """A value that must be one of these words."""
-    return Kind(f"one of {', '.join(choices)}", one_of(*choices), "|".join(choices))
+def by_word(union: object) -> dict[str, Any]:
+    """The classes in a union by their words in scripts: `PowerOff` by `power-off`."""
+    return {re.sub("(?<=.)(?=[A-Z])", "-", kind.__name__).lower(): kind for kind in get_args(union)}
 
 
 DURATION_PATTERN = f"0|{notation.DURATION_PATTERN}"
@@ -161,7 +154,7 @@ SHARE_PATTERN = r"0*(100(\.0{1,9})?|[0-9]{1,2}(\.[0-9]{1,9})?) *%"
 WHOLE = {"type": "integer", "minimum": 0, "maximum": MOST}
 ZERO = {"const": 0}
 """The only duration that needs no unit."""
-SELECTION = Kind(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True)
+LABEL = Kind("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name, NAME.pattern)
 KINDS: dict[object, Kind] = {
     Seconds: Kind(notation.DURATION_WORDS, seconds, DURATION_PATTERN, ZERO),
     Offset: Kind(
@@ -176,10 +169,9 @@ KINDS: dict[object, Kind] = {
     MeshName: Kind("a mesh of this script", name, NAME.pattern),
     EventName: Kind("an event of this script, by its `as` or its verb", name, NAME.pattern),
     ProblemCode: Kind("the code of a problem, like second-daemon", name, NAME.pattern),
-    Path: words("direct", "relay", "tcp"),
     IPv6Network: Kind("an IPv6 prefix", prefix),
     bool: Kind("yes or no", notation.truth, notation.TRUTH_PATTERN),
-    Selection: SELECTION,
+    Selection: Kind(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True),
     Sides: Kind("a list of groups that are apart from each other, each written as hosts are", read_selector, many=True),
 }
 """The kind of value for each type of field."""

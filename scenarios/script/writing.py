@@ -7,7 +7,6 @@ It is the inverse of `reading`. Both use the tables in `tables`.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import fields
 from enum import Enum
 from ipaddress import IPv6Network
 from typing import Any
@@ -17,20 +16,19 @@ import yaml
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script import selectors as s
-from scenarios.script.model import LASTS, Event, Expectation, Group, Script, When
+from scenarios.script.model import LASTS, Event, Expectation, Group, GroupSize, Script, When
 from scenarios.script.selectors import Selection, Selector
-from scenarios.script.tables import GROUP, Spec, specs
-from scenarios.script.values import KINDS, Factor, MeshName, Offset, Seconds, Share
+from scenarios.script.tables import Spec, fields_of
+from scenarios.script.values import Factor, Offset, Seconds, Share, Sides
 from smeg.notation import duration_text as duration
 
 WIDTH = 120
-_LATENCIES = (KINDS[Seconds], KINDS[Offset])
 
 
 def write(script: Script, comment: Iterable[str] = ()) -> str:
     """The script as YAML text, after a comment with these lines."""
     mapping: dict[str, Any] = {"name": script.name, "about": script.about, "nodes": script.nodes}
-    mapping["hosts"] = {group.name: _group(group) for group in script.hosts}
+    mapping["hosts"] = {group.name: _changed_fields(group) for group in script.hosts}
     mapping["meshes"] = {mesh: list(groups) for mesh, groups in script.meshes.items()}
     if script.bridges:
         mapping["bridges"] = {group: list(meshes) for group, meshes in script.bridges.items()}
@@ -48,17 +46,6 @@ def write(script: Script, comment: Iterable[str] = ()) -> str:
         mapping["lasts"] = duration(script.lasts)
     text = yaml.safe_dump(mapping, sort_keys=False, default_flow_style=None, width=WIDTH, allow_unicode=True)
     return "".join(f"# {line}\n" for line in comment) + text
-
-
-def _group(group: Group) -> dict[str, Any]:
-    mapping: dict[str, Any] = {}
-    for spec in GROUP:
-        value = getattr(group, spec.field)
-        if spec.key == "count":
-            mapping["count"] = _percentage(value) if isinstance(value, float) else value
-        elif value != spec.default:
-            mapping[spec.key] = _value(spec, value)
-    return mapping
 
 
 def _event(event: Event) -> dict[str, Any]:
@@ -90,48 +77,42 @@ def _checked(check: e.Check) -> Any:
 
 def _fields(item: a.Action | e.Check) -> Any:
     """The fields of a verb or a check that differ from their defaults. If only the first one does, its value alone."""
-    table = specs(type(item))
-    values = {spec.key: _value(spec, getattr(item, spec.field)) for spec in table if _differs(item, spec)}
-    first = table[0].key if table else ""
+    values = _changed_fields(item)
     if not values:
         return None
+    first = fields_of(item)[0][0].key
     return values[first] if set(values) == {first} else values
 
 
-def _differs(item: object, spec: Spec) -> bool:
-    return spec.required or getattr(item, spec.field) != spec.default
+def _changed_fields(item: a.Action | e.Check | Group) -> dict[str, Any]:
+    return {spec.key: _value(spec, value) for spec, value in fields_of(item) if value != spec.default}
 
 
 def _value(spec: Spec, value: Any) -> Any:
-    if spec.sides:
+    if spec.type is Sides:
         return [[selector(one) for one in side] for side in value]
-    if spec.hosts:
+    if spec.type is Selection:
         names = [selector(one) for one in value]
         return names[0] if len(names) == 1 else names
-    if spec.kind in _LATENCIES:
+    if spec.type in (Seconds, Offset):
         return duration(value)
-    if spec.kind is KINDS[Share]:
+    if spec.type is Share or (spec.type == GroupSize and isinstance(value, float)):
         return _percentage(value)
-    if spec.kind is KINDS[Factor]:
+    if spec.type is Factor:
         return float(value)
     match value:
         case Enum():
             return value.value
         case tuple():
-            return [str(one) if isinstance(one, IPv6Network) else one for one in value]
+            return [str(prefix) for prefix in value]
         case IPv6Network():
             return str(value)
     return value
 
 
-def number(value: float) -> str:
-    """A number without an exponent and without trailing zeros."""
-    text = f"{value:.6f}".rstrip("0").rstrip(".")
-    return text or "0"
-
-
 def _percentage(share: float) -> str:
-    return f"{number(share * 100)} %"
+    """Without an exponent, and without trailing zeros."""
+    return f"{share * 100:.6f}".rstrip("0").rstrip(".") + " %"
 
 
 def selector(one: Selector) -> str:
@@ -163,24 +144,3 @@ def selector(one: Selector) -> str:
             return f"peer of {client}"
         case s.BridgeBetween(mesh, other):
             return f"bridge between {mesh} and {other}"
-
-
-def selections(item: a.Action | e.Check) -> list[Selection]:
-    """All selections in a verb or a check."""
-    found: list[Selection] = []
-    for spec in specs(type(item)):
-        value = getattr(item, spec.field)
-        if spec.sides:
-            found += value
-        elif spec.hosts:
-            found.append(value)
-    return found
-
-
-def meshes(item: a.Action | e.Check) -> set[str]:
-    """The names of all meshes in a verb or a check."""
-    named = {getattr(item, spec.field) for spec in specs(type(item)) if spec.kind is KINDS[MeshName]}
-    for selection in selections(item):
-        for one in selection:
-            named.update(str(getattr(one, each.name)) for each in fields(one) if each.name in ("mesh", "one", "other"))
-    return named - {""}

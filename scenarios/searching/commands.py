@@ -13,8 +13,7 @@ import click
 from scenarios.playing import run_record
 from scenarios.playing.run_record import MOST_SEED, prove_writable
 from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, end, say
-from scenarios.script.again import legible
-from scenarios.script.files import find
+from scenarios.script.files import find, legible
 from scenarios.script.model import LARGEST
 from scenarios.script.reading import read
 from scenarios.script.writing import write

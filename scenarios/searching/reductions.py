@@ -12,10 +12,10 @@ from dataclasses import replace
 
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
-from scenarios.script.model import SMALLEST, Event, Group, Script, When
-from scenarios.script.selectors import EVERYONE, Named, Of, Part, PeerOf, Selection, Some
+from scenarios.script.model import SMALLEST, Event, Group, Script, When, group_of
+from scenarios.script.names import references
+from scenarios.script.selectors import EVERYONE, Named, Selection
 from scenarios.script.values import Seconds
-from scenarios.script.writing import meshes, selections
 
 
 def only(script: Script, kinds: Collection[str], lines: Collection[int] = ()) -> Script:
@@ -32,7 +32,7 @@ def without_events(script: Script, indexes: Collection[int]) -> Script | None:
     left: list[Event] = []
     before = saved = 0.0
     for index, (event, (begins, _)) in enumerate(zip(script.timeline, script.schedule(), strict=True)):
-        names = _named_events(event.action) | (_named_events(event.after) if event.after is not None else set())
+        names = {name for item in (event.action, event.after) if item for name in references(item, "event")}
         if index in indexes or names & gone:
             gone.add(event.name)
             saved += begins - before
@@ -42,7 +42,7 @@ def without_events(script: Script, indexes: Collection[int]) -> Script | None:
             left.append(replace(event, wait=waits) if event.at is None else event)
             saved = 0.0
         before = begins
-    expect = [one for one in script.expect if one.after not in gone and not _named_events(one.check) & gone]
+    expect = [one for one in script.expect if one.after not in gone and not references(one.check, "event") & gone]
     if not left:
         expect = [one for one in expect if one.when is not When.EVENTUALLY]
     return _unless_empty(script, replace(script, timeline=tuple(left), expect=tuple(expect)))
@@ -58,7 +58,11 @@ def without_group(script: Script, name: str) -> Script | None:
     named = {mesh: tuple(one for one in groups if one != name) for mesh, groups in script.meshes.items()}
     bridges = {group: meshes for group, meshes in script.bridges.items() if group != name}
     smaller = replace(script, nodes=nodes, hosts=hosts, meshes=named, bridges=bridges)
-    return _without_words(script, smaller, lambda item: name in _named_groups(item))
+
+    def names_group(item: a.Action | e.Check) -> bool:
+        return any(name in (one, group_of(one)) for one in references(item, "group or host", "group", "client"))
+
+    return _without_items(script, smaller, names_group)
 
 
 def without_mesh(script: Script, name: str) -> Script | None:
@@ -75,9 +79,9 @@ def without_mesh(script: Script, name: str) -> Script | None:
         elif remaining:
             named[remaining[0]] = (*named[remaining[0]], group)
     smaller = replace(script, meshes=named, bridges=bridges)
-    homeless = [group.name for group in script.hosts if not _is_somewhere(smaller, group)]
-    found: Script | None = _without_words(script, smaller, lambda item: name in meshes(item))
-    for group in homeless:
+    meshless = [group.name for group in script.hosts if not _is_somewhere(smaller, group)]
+    found: Script | None = _without_items(script, smaller, lambda item: name in references(item, "mesh"))
+    for group in meshless:
         found = without_group(found, group) if found is not None else None
     return found
 
@@ -86,7 +90,7 @@ def _is_somewhere(script: Script, group: Group) -> bool:
     return group.name in script.bridges or any(group.name in groups for groups in script.meshes.values())
 
 
-def _without_words(before: Script, script: Script, meant: Callable[[a.Action | e.Check], bool]) -> Script | None:
+def _without_items(before: Script, script: Script, meant: Callable[[a.Action | e.Check], bool]) -> Script | None:
     """The script without the events and expectations for which `meant` is true."""
     expect = tuple(one for one in script.expect if not meant(one.check))
     indexes = {
@@ -100,23 +104,6 @@ def _without_words(before: Script, script: Script, meant: Callable[[a.Action | e
 
 def _unless_empty(before: Script, after: Script) -> Script | None:
     return after if after.expect or not before.expect else None
-
-
-def _named_events(item: a.Action | e.Check) -> set[str]:
-    named = {one.event for selection in selections(item) for one in selection if isinstance(one, Of)}
-    return named | ({item.event} - {""} if isinstance(item, e.KnownByAll) else set())
-
-
-def _named_groups(item: a.Action | e.Check) -> set[str]:
-    found: set[str] = set()
-    for selection in selections(item):
-        for one in selection:
-            match one:
-                case Named(name) | PeerOf(name):
-                    found |= {name, _group_of(name)}
-                case Part(_, group) | Some(_, group):
-                    found.add(group)
-    return found
 
 
 # Sizes.
@@ -142,10 +129,10 @@ def sized(script: Script, sizes: dict[str, int]) -> Script:
 
 def undoes_as_much(before: Script, after: Script) -> bool:
     """Whether `after` has no fault that lasts to the end, unless `before` has it, too."""
-    return _left_alone(after) <= _left_alone(before)
+    return _lasting_faults(after) <= _lasting_faults(before)
 
 
-def _left_alone(script: Script) -> Counter[tuple[object, ...]]:
+def _lasting_faults(script: Script) -> Counter[tuple[object, ...]]:
     """The faults that neither end by themselves nor are undone: their kinds, their hosts, and the jumps of clocks."""
     actions = [event.action for event in script.timeline]
     return Counter(
@@ -179,7 +166,7 @@ def _may_share(one: a.Action, other: a.Action) -> bool:
     mine, theirs = (_names(action) for action in (one, other))
     if mine is None or theirs is None:
         return True
-    return any(name in (host, _group_of(host)) or host == _group_of(name) for name in mine for host in theirs)
+    return any(name in (host, group_of(host)) or host == group_of(name) for name in mine for host in theirs)
 
 
 def _names(action: a.Action) -> list[str] | None:
@@ -187,7 +174,3 @@ def _names(action: a.Action) -> list[str] | None:
     selection: Selection = getattr(action, "hosts", EVERYONE)
     names = [one.name for one in selection if isinstance(one, Named)]
     return names if len(names) == len(selection) else None
-
-
-def _group_of(host: str) -> str:
-    return host.rpartition("-")[0]

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from scenarios.script.again import again
+from scenarios.script.files import again
 from scenarios.script.model import SMALLEST, Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write

@@ -111,7 +111,7 @@ class SimulatedStage:
             self.players[name].later = group.speaks == "later"
         for mesh in self._script.meshes:
             self._make_mesh(mesh)
-        default = any(DEFAULT in group.advertises for group in self.groups.values())
+        default = any(DEFAULT in group.advertises for group in self._script.hosts)
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self.groups.items():
             player = self.players[name]
@@ -140,7 +140,7 @@ class SimulatedStage:
     def _make_mesh(self, mesh: str) -> None:
         ordered = [self.players[name] for name in self._script.first_members(mesh, self._nodes)]
         clients = [host for host in ordered if self._is_client(host)]
-        trusted = any(group.advertises for group in self.groups.values())
+        trusted = self._script.has_exits
         terms = {host: self.groups[host.name].certified for host in ordered[1:]}
         certified: dict[Host, int] = {host: ceil(term + self._warm_up) for host, term in terms.items() if term}
         later: dict[Host, Mapping[str, str]] = {host: UNKNOWN_FIELDS for host in ordered if host.later}

@@ -12,19 +12,18 @@ from typing import Any
 
 from scenarios.script.actions import VERBS
 from scenarios.script.expectations import CHECKS
-from scenarios.script.model import LARGEST, SETTINGS, SMALLEST, When
+from scenarios.script.model import LARGEST, SETTINGS, SMALLEST, Group, When
+from scenarios.script.selectors import Selection
 from scenarios.script.tables import (
     ABOUT_EVENT,
     ABOUT_EVENTUALLY,
     DURATION,
-    GROUP,
-    LABEL,
     SIZE,
     TOP,
     Spec,
-    meaning,
     specs,
 )
+from scenarios.script.values import LABEL, Kind, Sides
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 DURATIONS = {"$ref": "#/$defs/duration"}
@@ -33,17 +32,17 @@ NAMES = {"$ref": "#/$defs/name"}
 
 def schema() -> dict[str, Any]:
     """The schema of a whole script."""
-    label = LABEL.schema()
+    label = _scalar(LABEL)
     lists = {"type": "object", "propertyNames": NAMES, "additionalProperties": _or_list(NAMES)}
     parts: dict[str, Any] = {
         "name": NAMES,
         "about": {"type": ["string", "number", "boolean", "null"], "maxLength": 2000},
-        "nodes": replace(SIZE, number={"type": "integer", "minimum": SMALLEST, "maximum": LARGEST}).schema(),
+        "nodes": _scalar(replace(SIZE, number={"type": "integer", "minimum": SMALLEST, "maximum": LARGEST})),
         "hosts": {
             "type": "object",
             "minProperties": 1,
             "propertyNames": NAMES,
-            "additionalProperties": _fields(GROUP),
+            "additionalProperties": _fields(specs(Group)),
         },
         "meshes": {**lists, "minProperties": 1},
         "bridges": lists,
@@ -59,7 +58,7 @@ def schema() -> dict[str, Any]:
         **_mapping(described, ["hosts"]),
         "$defs": {
             "name": label,
-            "duration": DURATION.schema(),
+            "duration": _scalar(DURATION),
             "hosts": {**_or_list({"type": "string"}), "description": "hosts: by name, by what they are, or drawn"},
             "event": _event(),
             "check": {"anyOf": [_words(), _exactly_one(CHECKS, {})]},
@@ -72,17 +71,27 @@ def _mapping(properties: Mapping[str, Any], required: Iterable[str] = ()) -> dic
     return {**made, "required": list(required)} if required else made
 
 
+def _scalar(kind: Kind) -> dict[str, Any]:
+    text = {"type": "string", "pattern": f"^(?:{kind.pattern})$"} if kind.pattern else {"type": "string"}
+    return text if kind.number is None else {"anyOf": [kind.number, text]}
+
+
+def _description(of: type[Any]) -> str:
+    """The docstring of a verb or a check, on one line."""
+    return " ".join((of.__doc__ or "").split())
+
+
 def _or_list(one: Mapping[str, Any]) -> dict[str, Any]:
     return {"anyOf": [one, {"type": "array", "items": one}]}
 
 
 def _value(spec: Spec) -> dict[str, Any]:
-    if spec.sides:
+    if spec.type is Sides:
         return {"type": "array", "minItems": 2, "items": {"$ref": "#/$defs/hosts"}}
-    if spec.hosts:
+    if spec.type is Selection:
         return {"$ref": "#/$defs/hosts"}
-    one = DURATIONS if spec.kind is DURATION else spec.kind.schema()
-    if spec.key == "nat" or spec.kind.expected == "yes or no":
+    one = DURATIONS if spec.kind is DURATION else _scalar(spec.kind)
+    if spec.type is bool:
         one = {"anyOf": [{"type": "boolean"}, one]}
     return _or_list(one) if spec.kind.many else one
 
@@ -93,15 +102,15 @@ def _fields(table: tuple[Spec, ...]) -> dict[str, Any]:
     properties = {spec.key: {**_value(spec), "description": spec.meaning} for spec in table}
     required = [spec.key for spec in table if spec.required]
     whole = _mapping(properties, required)
-    ways = [whole, *(_value(spec) for spec in table[:1])]
+    forms = [whole, *(_value(spec) for spec in table[:1])]
     if not required:
-        ways.append({"type": "null"})
-    return {"anyOf": ways} if required in ([], [spec.key for spec in table[:1]]) else whole
+        forms.append({"type": "null"})
+    return {"anyOf": forms} if required in ([], [spec.key for spec in table[:1]]) else whole
 
 
 def _exactly_one(words: Mapping[str, type[Any]], about: Mapping[str, Any]) -> dict[str, Any]:
     """The schema of a mapping with exactly one of these words, and possibly the keys in `about`."""
-    properties = {word: {**_fields(specs(kind)), "description": meaning(kind)} for word, kind in words.items()}
+    properties = {word: {**_fields(specs(kind)), "description": _description(kind)} for word, kind in words.items()}
     return {**_mapping({**about, **properties}), "oneOf": [{"required": [word]} for word in words]}
 
 
@@ -113,17 +122,17 @@ def _words() -> dict[str, Any]:
 def _event() -> dict[str, Any]:
     check = {"$ref": "#/$defs/check"}
     about = {"at": DURATIONS, "after": check, "wait": DURATIONS, "as": NAMES}
-    said = {key: {**part, "description": ABOUT_EVENT[key]} for key, part in about.items()}
+    described = {key: {**part, "description": ABOUT_EVENT[key]} for key, part in about.items()}
     both = {"required": ["at"], "anyOf": [{"required": ["after"]}, {"required": ["wait"]}]}
-    return {**_exactly_one(VERBS, said), "not": both}
+    return {**_exactly_one(VERBS, described), "not": both}
 
 
 def _item(when: When) -> dict[str, Any]:
     if when is not When.EVENTUALLY:
         return {"$ref": "#/$defs/check"}
     about = {"within": DURATIONS, "after": NAMES}
-    said = {key: {**part, "description": ABOUT_EVENTUALLY[key]} for key, part in about.items()}
-    return {**_exactly_one(CHECKS, said), "required": ["within"]}
+    described = {key: {**part, "description": ABOUT_EVENTUALLY[key]} for key, part in about.items()}
+    return {**_exactly_one(CHECKS, described), "required": ["within"]}
 
 
 def text() -> str:

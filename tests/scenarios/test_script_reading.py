@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 
 from scenarios.script.actions import VERBS, Heal, Kill, Loss, Partition, Start
 from scenarios.script.expectations import CHECKS, Bounded, Converged, KnownByAll
-from scenarios.script.model import Begins, Script, When
+from scenarios.script.model import Begins, Group, Script, When
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import MAX_TEXT, parse, read
 from scenarios.script.selectors import Everyone, Leader, Named, Of, Part, Rest
-from scenarios.script.tables import GROUP, TOP, specs
+from scenarios.script.tables import TOP, specs
 from smeg.errors import LocalError
 from tests.builders import QUICK
 
@@ -343,7 +343,7 @@ def test_a_file_that_is_none_is_refused(tmp_path: Path) -> None:
 
 WORDS = [*TOP, *VERBS, *CHECKS, "at", "after", "wait", "as", "within", "always", "eventually", "at-end", "everyone",
          "leader", "next 3", "30 %", "3 of peers", "peer of peers-1", "bridge between a and b", "rest", "peers", "5 s",
-         "of kill", "", "0", "1e9", "-1", "yes", *(spec.key for spec in GROUP),
+         "of kill", "", "0", "1e9", "-1", "yes", *(spec.key for spec in specs(Group)),
          *(spec.key for kind in (*VERBS.values(), *CHECKS.values()) for spec in specs(kind))]  # fmt: skip
 leaves = st.one_of(st.sampled_from(WORDS), st.text(max_size=8), st.integers(), st.none(), st.floats(), st.booleans())
 trees = st.recursive(
