@@ -22,7 +22,7 @@ from smeg.errors import LocalError
 
 NAMES = ("alice", "bob", "carol")
 MESH = "demo"
-PATIENCE = 60.0
+STEP_TIMEOUT = 60.0
 """seconds that a single step may take before the demonstration gives up."""
 LOG_LINES = 15
 """lines of a daemon's log that are shown when something fails."""
@@ -57,7 +57,7 @@ def main() -> int:
     """Returns the exit status: 0 if everything held, 1 if not, 130 after Ctrl-C."""
     try:
         with World() as world:
-            tell_the_story(world)
+            demonstrate(world)
     except LocalError as error:
         print(f"\n{error.problem.message}\n{error.problem.hint}", file=sys.stderr)
         return 1
@@ -71,7 +71,7 @@ def main() -> int:
     return 0
 
 
-def tell_the_story(world: World) -> None:
+def demonstrate(world: World) -> None:
     started = time.monotonic()
     try:
         backend = world.wireguard()
@@ -114,7 +114,8 @@ def tell_the_story(world: World) -> None:
         print_log(failure.host)
         raise
     if os.environ.get("KEEP") == "1":
-        keep(alice)
+        say("A shell on alice: try `smeg-cli status`. All hosts end with it (exit, or Ctrl-D).")
+        alice.spawn_shell()
 
 
 def start_node(host: Host) -> Process:
@@ -126,7 +127,7 @@ def start_node(host: Host) -> Process:
     def answers() -> bool:
         if not daemon.running:
             raise Failed(host, "smeg-node has ended")
-        return host.run(["smeg-cli", "status"], check=False).returncode == 0
+        return succeeds(host, ["smeg-cli", "status"])
 
     wait(host, "it answers", answers)
     return daemon
@@ -138,7 +139,7 @@ def make_mesh(hosts: Sequence[Host]) -> None:
     invite = ["smeg-cli", "invite", MESH, "--uses", str(len(others)), "--expires", "1h", "--role", "peer"]
     token = type_in(first, invite, redirect=" >token")
     for host in others:
-        type_in(host, ["smeg-cli", "join-mesh", "-"], given=token, redirect=" <token")
+        type_in(host, ["smeg-cli", "join-mesh", "-"], stdin=token, redirect=" <token")
     for host in hosts:
         wait(host, f"{host.name} knows all", partial(knows_all, host, hosts))
     print(type_in(first, ["smeg-cli", "members", MESH]), end="")
@@ -149,11 +150,6 @@ def ping_all(hosts: Sequence[Host], addresses: dict[str, str]) -> None:
         argv = ["ping", "-c1", "-W1", addresses[other.name]]
         show(one, " ".join(argv))
         wait(one, f"{other.name} answers", partial(succeeds, one, argv))
-
-
-def keep(host: Host) -> None:
-    say(f"A shell on {host.name}: try `smeg-cli status`. All hosts end with it (exit, or Ctrl-D).")
-    host.spawn_shell()
 
 
 def members(host: Host) -> list[Member]:
@@ -177,11 +173,11 @@ def succeeds(host: Host, argv: Sequence[str]) -> bool:
     return host.run(argv, check=False).returncode == 0
 
 
-def type_in(host: Host, argv: Sequence[str], given: str | None = None, redirect: str = "") -> str:
+def type_in(host: Host, argv: Sequence[str], stdin: str | None = None, redirect: str = "") -> str:
     """Show a command, run it, and return its output. `redirect` is only shown. Raises `Failed`."""
     show(host, " ".join(argv) + redirect)
     try:
-        return host.run(argv, input=given).stdout
+        return host.run(argv, input=stdin).stdout
     except subprocess.CalledProcessError as error:
         raise Failed(host, f"`{' '.join(argv)}` failed with status {error.returncode}:\n{error.stderr}") from None
     except subprocess.TimeoutExpired as error:
@@ -189,13 +185,13 @@ def type_in(host: Host, argv: Sequence[str], given: str | None = None, redirect:
 
 
 def wait(host: Host, what: str, condition: Callable[[], bool]) -> None:
-    """Check a condition until it holds, and show the progress. Raises `Failed` after `PATIENCE`."""
+    """Check a condition until it holds, and show the progress. Raises `Failed` after `STEP_TIMEOUT`."""
     started = time.monotonic()
     print(f"  {what} ", end="", flush=True)
     while not condition():
-        if time.monotonic() - started > PATIENCE:
+        if time.monotonic() - started > STEP_TIMEOUT:
             print()
-            raise Failed(host, f"waited {PATIENCE:.0f} s in vain until {what}")
+            raise Failed(host, f"waited {STEP_TIMEOUT:.0f} s in vain until {what}")
         print(".", end="", flush=True)
         time.sleep(0.25)
     print(f"({time.monotonic() - started:.1f} s)", flush=True)

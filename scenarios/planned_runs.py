@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from scenarios.playing.run_record import Run as Run
-from scenarios.playing.run_record import prove_writable
+from scenarios.playing.run_record import check_writable
 from scenarios.playing.statuses import refuse
-from scenarios.real.stage import MOST_HOSTS, USUAL
+from scenarios.real.stage import DEFAULT_HOSTS, MOST_HOSTS
 from scenarios.script.files import find
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import read
@@ -33,7 +33,7 @@ def plan_all(
     for file in files:
         try:
             script, _ = read(find(file))
-            usual = min(script.nodes, USUAL) if world == "real" else script.nodes
+            usual = min(script.nodes, DEFAULT_HOSTS) if world == "real" else script.nodes
             runs = [Run(script, nodes or usual, seed, world, patience) for seed in seeds]
             check_size(runs[0])
         except LocalError as error:
@@ -58,4 +58,4 @@ def _check_records(runs: Sequence[Run]) -> None:
             message = f"{sources[run.record]} and {run.script.source} would both write {run.record}"
             raise LocalError("same-record", message, "rename one of them, or run each with a folder of its own")
         sources[run.record] = run.script.source
-        prove_writable(run.record)
+        check_writable(run.record)

@@ -17,14 +17,15 @@ import click
 
 from scenarios.planned_runs import check_size, plan_all
 from scenarios.playing import run_record
-from scenarios.playing.director import Director, Tell
-from scenarios.playing.run_record import MOST_SEED, Run, prove_writable
+from scenarios.playing.director import Director, Progress
+from scenarios.playing.run_record import MOST_SEED, Run, check_writable
 from scenarios.playing.stage import Limit, Stage
 from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, UNABLE, end, refuse, say, worst
 from scenarios.playing.verdicts import Play
-from scenarios.real.abilities import find_out
+from scenarios.real.limits import find_out
 from scenarios.real.stage import RealStage
 from scenarios.reports import report as report_page
+from scenarios.reports.run import RunData
 from scenarios.script.files import find, legible, library
 from scenarios.script.model import LARGEST
 from scenarios.script.names import check_hosts
@@ -51,15 +52,15 @@ def play(run: Run, quiet: bool = False) -> tuple[Play, list[Limit]]:
     """Report what the world of a run cannot do, and play its script. Raises `LocalError`."""
     stage = stage_for(run)
     try:
-        limits = stage.limits(run.script)
+        limits = stage.limits
         for limit in limits:
             where = legible(run.script.source)
-            say(f"{where}:{limit.line}: not in the {stage.kind} world: {limit.what} ({limit.why})")
+            say(f"{where}:{limit.line}: not in the {run.world} world: {limit.what} ({limit.why})")
         if any(limit.fatal for limit in limits):
             hint = "play it in another world or on another machine, or leave out what is named above"
             raise LocalError(UNABLE, f"{run.script.name} needs what this world cannot do", hint)
-        tell: Tell = (lambda now, words: None) if quiet else _progress
-        director = Director(run.script, stage, run.nodes, run.seed, tell, run.patience)
+        progress: Progress = (lambda now, words: None) if quiet else _progress
+        director = Director(run.script, stage, run.nodes, run.seed, progress, run.patience)
         try:
             return director.play(), limits
         except LocalError as error:
@@ -78,7 +79,7 @@ def show(run: Run, done: Play, limits: Sequence[Limit], took: float) -> None:
         about = f"line {verdict.line}: {verdict.about}"
         without = unseen.get((verdict.line, verdict.about), "")
         click.echo(f"  {_mark(verdict.held)} {about} — {verdict.what}{without}")
-    notes = ", ".join(f"{what} ({count} times)" for what, count in done.seen["noticed"].items())
+    notes = ", ".join(f"{what} ({count} times)" for what, count in sorted(done.observations.note_counts.items()))
     if notes:
         click.echo(f"  noticed: {notes}")
     sent = sum(volume for _, volume in done.sent.values()) / max(1, len(done.hosts)) / max(1.0, done.seconds)
@@ -189,7 +190,8 @@ def _play(run: Run, quiet: bool) -> tuple[Play | None, int]:
         try:
             another = run_record.write(run.record, run, limits, done)
             note = " (it replaces that of another run)" if another else ""
-            say(f"recorded in {run.record}{note}, to look at in {report_page.write(run.record)}")
+            page = report_page.write(run.record, RunData(run, limits, done))
+            say(f"recorded in {run.record}{note}, to look at in {page}")
         except LocalError as error:
             status = worst([status, refuse(error)])
     return done, status
@@ -235,7 +237,7 @@ def _replay(path: Path, report: Path | None, quiet: bool) -> int:
     if report is not None:
         # The new record is compared with the old one, so it must not replace it.
         run = run.recorded_in(report / f"{path.stem}-again.json")
-        prove_writable(report / f"{path.stem}-again.json")
+        check_writable(report / f"{path.stem}-again.json")
     done, status = _play(run, quiet)
     same, words = _compared(recorded, done)
     click.echo(f"{_mark(same)} {words}")

@@ -6,8 +6,8 @@ from collections import Counter, deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import groupby
+from math import exp, lgamma, log
 
-from scenarios.playing.chance import most_by_chance
 from scenarios.playing.host_chooser import HostChooser
 from scenarios.playing.observations import Observations
 from scenarios.playing.stage import PacketPath, Stage
@@ -25,6 +25,8 @@ NO_OBSERVER = "no host is up that could know it"
 """Only hosts count whose link is not cut, and that were not paused a moment ago."""
 OF_HOSTS = (*a.GONE, *a.BACK, a.Isolate, a.Flap)
 """Events after which members are gone or back."""
+SELDOM = 1e-4
+"""The probability with which chance may exceed `most_by_chance`."""
 Pair = tuple[str, str]
 
 
@@ -37,10 +39,6 @@ class Checks:
     chooser: HostChooser
     patience: float = 1.0
     """The factor by which all time limits are multiplied."""
-    acts: dict[int, a.Action] = field(default_factory=dict)
-    """The events that have happened, by their index in the timeline."""
-    last: int | None = None
-    """The event that happened last."""
     addresses: dict[str, dict[str, str]] = field(default_factory=dict)
     """The mesh addresses at the start, by host and mesh."""
     _pairs: dict[int, tuple[tuple[tuple[str, ...], ...], list[Pair]]] = field(default_factory=dict)
@@ -60,16 +58,16 @@ class Checks:
             views = (self.stage.members(host, mesh) for host in self.truth.running_members(mesh))
             for host, address in next(views, {}).items():
                 self.addresses[host].setdefault(mesh, address)
-        self._sent.append((self.stage.now, dict(self.stage.sent())))
+        self._sent.append((self.stage.now, self.stage.sent()))
 
-    def wrong(self, check: e.Check, event: int | None = None) -> str:
+    def failure(self, check: e.Check, event: int | None = None) -> str:
         """Describes what is wrong. Empty if the check passes. `known-by-all` is about the event `event` or, without
         one, the last event that happened, unless the check names another."""
         match check:
             case e.Converged():
                 return self._converged(check)
             case e.KnownByAll():
-                return self._known(check, self.last if event is None else event)
+                return self._known_by_all(check, max(self.chooser.subjects, default=None) if event is None else event)
             case e.Reachable():
                 return self._reachable(check)
             case e.Unreachable():
@@ -80,9 +78,9 @@ class Checks:
                 return self._one_leader(self.script.mesh(check.mesh))
             case e.NoLiveNodePruned():
                 mesh = self.script.mesh(check.mesh)
-                return _summary([str(one) for one in self.observations.false if one.mesh == mesh])
+                return _summary([text for of, text in self.observations.false_deaths if of == mesh])
             case e.NoLoop():
-                return _summary([f"{' '.join(path)} at {at:.2f} s" for at, path in self.observations.circles])
+                return _summary([f"{' '.join(path)} at {at:.2f} s" for at, path in self.observations.loops])
             case e.SharesWithin():
                 return self._shares(check)
             case e.LeadsThrough():
@@ -96,10 +94,10 @@ class Checks:
                 return self._bounded(check)
             case e.Told(problem, hosts):
                 chosen = self.chooser.stable_hosts(hosts)
-                missing = [host for host in chosen if (host, problem) not in self.observations.told]
+                missing = [host for host in chosen if (host, problem) not in self.observations.problems]
                 return f"{_names(missing)} did not report {problem}" if missing else "" if chosen else NOBODY
             case e.Outage(longest):
-                seconds, what = self.stage.longest_outage()
+                seconds, what = self.stage.traffic.longest_outage()
                 return what if seconds > longest * self.patience else ""
 
     # Members.
@@ -122,41 +120,41 @@ class Checks:
     def _disagreements(self, mesh: str, hosts: list[str]) -> list[str]:
         """Describes what is wrong among hosts that can reach each other."""
         wrong: list[str] = []
-        knows: set[object] = set()
+        digests: set[object] = set()
         silent = self.truth.expected_dead(mesh, hosts[0])
         either = self.truth.uncertain() - silent
         for host in hosts:
-            seen = self.stage.seen(host, mesh)
-            if seen is None:
+            view = self.stage.seen(host, mesh)
+            if view is None:
                 wrong.append(f"{host} is not in {mesh}")
                 continue
-            knows.add(seen.knows)
-            if seen.silent - either != silent:
-                wrong.append(f"{host} {_difference('think {} dead', seen.silent - either, silent)}")
-        if len(knows) > 1:
-            wrong.append(f"they know {len(knows)} different things")
+            digests.add(view.digest)
+            if view.silent - either != silent:
+                wrong.append(f"{host} {_difference('think {} dead', view.silent - either, silent)}")
+        if len(digests) > 1:
+            wrong.append(f"they know {len(digests)} different things")
         if not wrong:
             members, right = set(self.stage.members(hosts[0], mesh)), self.truth.members[mesh]
             if members != right and not self.truth.sides:
                 wrong.append(f"{hosts[0]} {_difference('have {} as a member', members, right)}")
         return wrong
 
-    def _known(self, check: e.KnownByAll, event: int | None) -> str:
+    def _known_by_all(self, check: e.KnownByAll, event: int | None) -> str:
         mesh, index = self.script.mesh(check.mesh), self.script.index_of(check.event) if check.event else event
-        if index is None or index not in self.acts:
+        if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
-        action, subjects = self.acts[index], self.chooser.subjects[index]
+        action, subjects = self.script.timeline[index].action, self.chooser.subjects[index]
         if isinstance(action, OF_HOSTS) and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
         undone = self._undone(index, action, subjects)
         if undone:
             return undone
-        hosts = [host for host in self.truth.running_members(mesh) if self.truth.counts(host, self.stage.now)]
+        hosts = [host for host in self.truth.running_members(mesh) if self.truth.has_valid_view(host, self.stage.now)]
         wrong = [] if hosts else [NO_OBSERVER]
         for host in hosts:
-            unknown = self._unknown(host, mesh, action, subjects)
-            if unknown:
-                wrong.append(f"{host} has not noticed it for {_names(unknown)}")
+            unnoticed = self._unnoticed(host, mesh, action, subjects)
+            if unnoticed:
+                wrong.append(f"{host} has not noticed it for {_names(unnoticed)}")
         return _summary(wrong)
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
@@ -165,41 +163,45 @@ class Checks:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
         if isinstance(action, a.BACK):
-            later = [of for number, of in self.chooser.subjects.items() if number > index and self._ends(number)]
+            later = [
+                of for number, of in self.chooser.subjects.items() if number > index and self._takes_hosts_down(number)
+            ]
             gone = [host for host in subjects if not self.truth.running(host) and any(host in of for of in later)]
             return f"{_names(gone)} went again" if gone else ""
         healed = isinstance(action, a.Partition) and not self.truth.sides
         healed = healed or (isinstance(action, a.Isolate) and not self.truth.mute.issuperset(subjects))
         return "it is healed" if healed else ""
 
-    def _ends(self, index: int) -> bool:
-        return isinstance(self.acts[index], a.GONE)
+    def _takes_hosts_down(self, index: int) -> bool:
+        return isinstance(self.script.timeline[index].action, a.GONE)
 
-    def _unknown(self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...]) -> list[str]:
+    def _unnoticed(self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...]) -> list[str]:
         """The hosts of an event of which this host does not know what happened to them."""
         if isinstance(action, (a.Join, a.Leave, a.Evict)):
             new = isinstance(action, a.Join)
             return [one for one in subjects if self.stage.is_member(host, mesh, one) is not new and one != host]
-        seen, right = self.stage.seen(host, mesh), self.truth.expected_dead(mesh, host)
-        if seen is None:
+        view, right = self.stage.seen(host, mesh), self.truth.expected_dead(mesh, host)
+        if view is None:
             return [host]
         about = self.truth.members[mesh] & set(subjects) if subjects else self.truth.members[mesh]
         either = self.truth.uncertain() - right
-        return sorted(about & (seen.silent ^ right) - either - {host})
+        return sorted(about & (view.silent ^ right) - either - {host})
 
     def _one_leader(self, mesh: str) -> str:
         followed: dict[int, Counter[str]] = {}
         for host in self.truth.running_members(mesh):
-            if self.truth.counts(host, self.stage.now):
-                seen = self.stage.seen(host, mesh)
-                leader = seen.leader if seen is not None and seen.leader is not None else "nobody"
+            if self.truth.has_valid_view(host, self.stage.now):
+                view = self.stage.seen(host, mesh)
+                leader = view.leader if view is not None and view.leader is not None else "nobody"
                 followed.setdefault(self._side(host), Counter())[leader] += 1
         wrong = [] if followed else [NO_OBSERVER]
         for side, leaders in followed.items():
             (leader, _), *others = leaders.most_common()
             if others:
                 wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(NAMED)))
-            elif leader not in self.truth.members[mesh] or not self.truth.heard(leader) or self._side(leader) != side:
+            elif (
+                leader not in self.truth.members[mesh] or not self.truth.can_send(leader) or self._side(leader) != side
+            ):
                 wrong.append(f"all follow {leader}")
         return _summary(wrong)
 
@@ -209,16 +211,16 @@ class Checks:
 
     def _same_address(self, check: e.SameAddress) -> str:
         """A host that has left a mesh, or has only just come back, needs no address there."""
-        wrong, seen = [], 0
+        wrong, compared = [], 0
         for host in self.chooser.stable_hosts(check.hosts):
             now = self._own_addresses(host) if self.truth.running(host) else {}
             for mesh, before in self.addresses[host].items() if self.truth.running(host) else ():
                 has = now.get(mesh, "none")
                 if host in self.truth.members[mesh] and (mesh in now or self.truth.settled(host, self.stage.now)):
-                    seen += 1
+                    compared += 1
                     if has != before:
                         wrong.append(f"{host} had {before} in {mesh} and now has {has}")
-        return _summary(wrong) if seen else "none of these hosts is up, a member, and had an address"
+        return _summary(wrong) if compared else "none of these hosts is up, a member, and had an address"
 
     def _bounded(self, check: e.Bounded) -> str:
         wrong, memory = [], self.stage.largest_memory()
@@ -242,7 +244,7 @@ class Checks:
             self._sent.popleft()
         since, before = self._sent[0]
         if now > self._sent[-1][0]:
-            self._sent.append((now, dict(sent)))
+            self._sent.append((now, sent))
         if now >= since + e.RATE_WINDOW:
             most, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
             self._busiest = max(self._busiest, (most / (now - since), host))
@@ -307,15 +309,15 @@ class Checks:
     def _shares(self, check: e.SharesWithin) -> str:
         over = [host for host in self.chooser.stable_hosts(check.over) if self.truth.running(host)]
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
-        taken: Counter[str] = Counter(dict.fromkeys(over, 0))
+        passed: Counter[str] = Counter(dict.fromkeys(over, 0))
         senders = set()
         for path in self.stage.traceroutes(pairs):
             senders.add(path.hosts[0])
-            taken.update(host for host in path.hosts[1:-1] if host in taken)
-        mean = sum(taken.values()) / max(1, len(over))
+            passed.update(host for host in path.hosts[1:-1] if host in passed)
+        mean = sum(passed.values()) / max(1, len(over))
         if not mean:
             return "no packet passes any of them"
-        busiest, most = taken.most_common(1)[0]
+        busiest, most = passed.most_common(1)[0]
         # A host sends everything that leaves its mesh by one path. So it is the senders that are distributed, not the
         # packets.
         chance = most_by_chance(len(senders), len(over)) * len(over) / len(senders)
@@ -352,3 +354,23 @@ def _summary(wrong: list[str]) -> str:
     """The first few of these, in one line."""
     more = f"; and {len(wrong) - NAMED} more" if len(wrong) > NAMED else ""
     return "; ".join(wrong[:NAMED]) + more
+
+
+def most_by_chance(draws: int, choices: int, seldom: float = SELDOM) -> int:
+    """The most of `draws` independent draws that chance may give to the busiest of `choices` equally likely choices.
+    More than that has a probability of less than `seldom`. With few draws, only an extreme result means anything."""
+    if choices < 2:
+        return draws
+    beyond = 0.0
+    for count in range(draws, -1, -1):
+        # This is the sum over all choices. The probability that any of them gets so many is never higher.
+        beyond += choices * _binomial(draws, count, 1 / choices)
+        if beyond >= seldom:
+            return count
+    return draws
+
+
+def _binomial(draws: int, count: int, share: float) -> float:
+    """The probability that one choice gets exactly `count` draws."""
+    log_combinations = lgamma(draws + 1) - lgamma(count + 1) - lgamma(draws - count + 1)
+    return exp(log_combinations + count * log(share) + (draws - count) * log(1 - share))

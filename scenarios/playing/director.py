@@ -10,8 +10,7 @@ import heapq
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from itertools import count
-from typing import Any
+from itertools import count, product
 
 from scenarios.playing.checks import NOBODY, Checks
 from scenarios.playing.host_chooser import HostChooser
@@ -30,7 +29,7 @@ STEP = 0.1
 """seconds between two polls of the checks under `after` and `eventually`."""
 CHECK_INTERVAL = 1.0
 """seconds between two polls of the checks under `always`."""
-PATIENCE = 300.0
+CONDITION_TIMEOUT = 300.0
 """seconds that an event waits at most for its `after`."""
 FINAL_GRACE = 3.0
 """seconds that a check still has at the end, because messages may be in flight."""
@@ -38,7 +37,8 @@ PROGRESS = 10.0
 """seconds between two lines of progress when nothing happens."""
 REPLACED = (a.Pause, a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Flap, a.DiskFull)
 """Faults that end by themselves. A host has only one of each kind at a time: the last one."""
-Tell = Callable[[float, str], None]
+Progress = Callable[[float, str], None]
+"""Gets the time and a line of text."""
 
 
 class Director:
@@ -48,7 +48,7 @@ class Director:
         stage: Stage,
         nodes: int,
         seed: int,
-        tell: Tell = lambda now, words: None,
+        progress: Progress = lambda now, words: None,
         patience: float = 1.0,
         enough: Callable[[Verdict], bool] = lambda verdict: False,
     ) -> None:
@@ -58,13 +58,13 @@ class Director:
         self._enough = enough
         self._aborted = False
         self._stage = stage
-        self._report = tell
+        self._report = progress
         self._patience = patience
         self._truth = GroundTruth(script, nodes, patience)
-        self._observations = Observations(self._truth)
+        self._observations = Observations(self._truth, stage)
         chooser = HostChooser(script, self._truth, stage, seed)
         self._checks = Checks(script, self._truth, stage, self._observations, chooser, patience)
-        self._series = TimeSeries(script, self._truth, stage)
+        self._series = TimeSeries(self._truth, stage)
         self._upcoming = deque(enumerate(script.timeline))
         """The events that have not happened yet, each with its index in the timeline."""
         self._queue: list[tuple[float, int, PlannedAct, int]] = []
@@ -74,7 +74,7 @@ class Director:
         one of the whole network."""
         self._ends_at: dict[int, float] = {}
         """By event: when its last part was done, or will be."""
-        self._done: list[PlayedEvent] = []
+        self._played: list[PlayedEvent] = []
         self._verdicts: dict[int, Verdict] = {}
         """By index in the list of expectations."""
         self._failed: list[Verdict] = []
@@ -87,37 +87,36 @@ class Director:
         """Since when the next event has been waiting for its `after`."""
         self._condition_met_at: float | None = None
         """When that check passed."""
-        self._progress_at = 0.0
-        self._started: dict[str, tuple[int, int]] | None = None
+        self._started: dict[str, tuple[int, int]] = {}
         """The messages and bytes that each host had sent when the timeline began."""
 
     def play(self) -> Play:
         """Play the whole script. Raises `LocalError` if the world itself fails."""
         stage = self._stage
-        self._observations.stage = stage
         self._report(0.0, f"{len(self._truth.hosts)} hosts start")
         stage.set_up(self._observations)
-        started = dict(stage.sent())
         self._checks.begin()
         self._series.begin()
-        self._started = started
+        self._started = stage.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
-        check_at = CHECK_INTERVAL
+        check_at, progress_at = CHECK_INTERVAL, PROGRESS
         while not self._is_over():
             stage.run(STEP)
-            self._truth.pass_to(stage.now)
+            self._truth.expire_certificates(stage.now)
             self._run_due_acts()
             while self._upcoming and self._is_due(self._upcoming[0][1]):
                 self._begin_event(*self._upcoming.popleft())
-            if self._waits_since is not None and stage.now > self._waits_since + PATIENCE * self._patience:
+            if self._waits_since is not None and stage.now > self._waits_since + CONDITION_TIMEOUT * self._patience:
                 self._give_up()
             self._check_eventually()
             if stage.now >= check_at - STEP / 2:
                 check_at += CHECK_INTERVAL
                 self._check_always()
                 self._series.sample()
-            self._progress()
+            if stage.now >= progress_at:
+                progress_at = stage.now + PROGRESS
+                self._report(stage.now, "")
         if not self._aborted:
             self._check_at_end()
         return self._finish()
@@ -125,11 +124,11 @@ class Director:
     @property
     def began(self) -> bool:
         """Whether the meshes were formed and idle, so that the timeline could begin."""
-        return self._started is not None
+        return bool(self._started)
 
     def aborted(self, why: str) -> Play:
         """The result of the run until the world failed. This failure is part of it."""
-        line = self._done[-1].line if self._done else 1
+        line = self._played[-1].line if self._played else 1
         self._failed.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
         return self._finish()
 
@@ -138,7 +137,7 @@ class Director:
     def _is_over(self) -> bool:
         if self._aborted:
             return True
-        if self._upcoming or self._queue or any(True for _ in self._pending()):
+        if self._upcoming or self._queue or any(self._pending()):
             return False
         return self._stage.now >= self._quiet_since + self._script.lasts
 
@@ -151,7 +150,7 @@ class Director:
         if event.after is not None and self._condition_met_at is None:
             if self._waits_since is None:
                 self._waits_since = now
-            if self._checks.wrong(event.after):
+            if self._checks.failure(event.after):
                 return False
             self._condition_met_at = now
         since = self._last_at if self._condition_met_at is None else self._condition_met_at
@@ -162,9 +161,8 @@ class Director:
         now, action = self._stage.now, event.action
         hosts = self._hosts(action)
         self._report(now, f"{event.name}: {_describe(event, hosts)}")
-        self._checks.acts[index], self._checks.last = action, index
         self._checks.chooser.subjects[index] = hosts
-        self._done.append(PlayedEvent(round(now, 6), index, event.line, event.name, hosts))
+        self._played.append(PlayedEvent(round(now, 6), index, event.line, event.name, hosts))
         self._ends_at[index] = self._last_at = now
         every = float(getattr(action, "every", 0.0))
         if every and len(hosts) > 1:
@@ -189,7 +187,13 @@ class Director:
         if late and self._script.timeline[index - 1].at is None:
             return f"its time was {event.at:g} s, and the previous event lasted until {now:.1f} s"
         match action:
-            case a.Traffic() if not act.sides[0]:
+            case a.CopyState() if not act.original:
+                return "no host has a state to copy at this moment"
+            case a.CopyState() if act.original in hosts:
+                return f"{act.original} would be a copy of itself"
+            case a.NatRebind() if without := [host for host in hosts if not self._truth.groups[host].nat]:
+                return f"{', '.join(without)}: not behind a NAT"
+            case a.Traffic() if not act.pairs:
                 return "there is no host now that could receive packets"
             case a.Partition() if sum(bool(side) for side in act.sides) < 2:
                 return "all hosts are on one side now"
@@ -201,8 +205,6 @@ class Director:
 
     def _hosts(self, action: a.Action) -> tuple[str, ...]:
         chosen = getattr(action, "hosts", None)
-        if isinstance(action, a.Partition):
-            return ()
         return self._checks.chooser.hosts(Selection(chosen)) if chosen is not None else ()
 
     def _act(self, action: a.Action, hosts: tuple[str, ...]) -> PlannedAct:
@@ -211,44 +213,32 @@ class Director:
             case a.Partition(sides):
                 return PlannedAct(action, (), chooser.sides(sides))
             case a.Traffic(_, to):
-                pairs = self._checks.pairs(hosts, chooser.hosts(to))
-                return PlannedAct(action, hosts, (tuple(one for one, _ in pairs), tuple(other for _, other in pairs)))
+                return PlannedAct(action, hosts, pairs=tuple(self._checks.pairs(hosts, chooser.hosts(to))))
             case a.Block(_, to):
-                return PlannedAct(action, hosts, (chooser.hosts(to),))
+                pairs = tuple((one, other) for one, other in product(hosts, chooser.hosts(to)) if one != other)
+                return PlannedAct(action, hosts, pairs=pairs)
             case a.CopyState(_, of):
-                return PlannedAct(action, hosts, (chooser.hosts(of)[:1],))
+                return PlannedAct(action, hosts, original=next(iter(chooser.hosts(of)), ""))
             case a.Restart():
                 return PlannedAct(a.Stop(action.hosts), hosts)
         return PlannedAct(action, hosts)
 
     def _plan(self, at: float, act: PlannedAct, event: int) -> None:
-        heapq.heappush(self._queue, (at, next(self._order), act, event))
-        action = self._checks.acts[event]
-        after: list[tuple[float, PlannedAct]] = []
+        action = self._script.timeline[event].action
+        parts = [(at, act)]
         match action:
-            case a.Restart(hosts, _, away) if isinstance(act.action, a.Stop):
-                after.append((at + away, PlannedAct(a.Start(hosts), act.hosts)))
-            case a.Flap(_, lasts, down, up):
-                after += self._flapping(at, act, lasts, down, up)
-            case _ if getattr(action, "lasts", 0.0) and not act.undo:
-                lasting = float(getattr(action, "lasts", 0.0))
-                heapq.heappush(self._queue, (at + lasting, next(self._order), replace(act, undo=True), event))
-        for when, following in after:
-            heapq.heappush(self._queue, (when, next(self._order), following, event))
+            case a.Restart(hosts, _, away):
+                parts.append((at + away, PlannedAct(a.Start(hosts), act.hosts)))
+            case a.Flap():
+                parts += [(at + after, replace(act, undo=is_up)) for after, is_up in _link_changes(action)]
         # An event is over with its last part. The end of a fault does not count as one, because the fault takes effect
         # at once.
-        self._ends_at[event] = max([self._ends_at[event], at, *(when for when, _ in after)])
+        self._ends_at[event] = max(self._ends_at[event], parts[-1][0])
         self._last_at = max(self._last_at, self._ends_at[event])
-
-    def _flapping(
-        self, at: float, act: PlannedAct, lasts: float, down: float, up: float
-    ) -> Iterator[tuple[float, PlannedAct]]:
-        """The link is down at first, and up at the end."""
-        when, undo = at + down, True
-        while when < at + lasts:
-            yield when, replace(act, undo=undo)
-            when, undo = when + (up if undo else down), not undo
-        yield at + lasts, replace(act, undo=True)
+        if (lasts := getattr(action, "lasts", 0.0)) and not isinstance(action, a.Flap):
+            parts.append((at + lasts, replace(act, undo=True)))
+        for when, part in parts:
+            heapq.heappush(self._queue, (when, next(self._order), part, event))
 
     def _run_due_acts(self) -> None:
         while self._queue and self._queue[0][0] <= self._stage.now + STEP / 2:
@@ -268,11 +258,16 @@ class Director:
             else:
                 self._newest.update(dict.fromkeys([(kind, host) for host in act.hosts or whole], event))
         try:
-            self._stage.do(act)
+            if not isinstance(act.action, a.Traffic):
+                self._stage.do(act)
+            elif act.undo:
+                self._stage.traffic.end(event)
+            else:
+                self._stage.traffic.begin(event, act.pairs, act.action.each)
         except LocalError as error:
             self._fail_event(self._script.timeline[event], error.problem.message)
             return
-        self._truth.note(act, self._stage.now)
+        self._truth.apply(act, self._stage.now)
         self._series.done(act, event, self._stage.now)
 
     def _fail_event(self, event: Event, why: str) -> None:
@@ -283,8 +278,8 @@ class Director:
     def _give_up(self) -> None:
         """The check that an event waits for does not pass."""
         _, first = self._upcoming[0]
-        wrong = self._checks.wrong(first.after) if first.after is not None else "its time did not come"
-        within = f"within {PATIENCE * self._patience:g} s"
+        wrong = self._checks.failure(first.after) if first.after is not None else "its time did not come"
+        within = f"within {CONDITION_TIMEOUT * self._patience:g} s"
         self._fail_event(first, f"the check under `after` did not pass {within}: {wrong}")
         self._upcoming.clear()
         self._waits_since = None
@@ -308,7 +303,7 @@ class Director:
             since = self._ends_at[event]
             if now < since:
                 continue
-            wrong = self._checks.wrong(one.check, event)
+            wrong = self._checks.failure(one.check, event)
             if not wrong:
                 self._record_verdict(index, one, True, f"after {max(0.0, now - since):.1f} s", since)
             elif now >= since + one.within * self._patience - STEP / 2:
@@ -318,7 +313,7 @@ class Director:
         self._checks.sample()
         for index, one in enumerate(self._script.expect):
             if one.when is When.ALWAYS and index not in self._verdicts:
-                wrong = self._checks.wrong(one.check)
+                wrong = self._checks.failure(one.check)
                 if wrong:
                     self._record_verdict(index, one, False, wrong)
 
@@ -326,14 +321,14 @@ class Director:
         left = {index: one for index, one in enumerate(self._script.expect) if index not in self._verdicts}
         end = self._stage.now + FINAL_GRACE * self._patience - STEP / 2
         while left:
-            wrong = {index: self._checks.wrong(one.check) for index, one in left.items()}
+            wrong = {index: self._checks.failure(one.check) for index, one in left.items()}
             late = self._stage.now >= end
             for index in list(left):
                 if late or not wrong[index] or isinstance(left[index].check, OF_ALL_TIME):
                     self._record_verdict(index, left.pop(index), not wrong[index], wrong[index] or "it held")
             if left:
                 self._stage.run(STEP)
-                self._truth.pass_to(self._stage.now)
+                self._truth.expire_certificates(self._stage.now)
 
     def _record_verdict(self, index: int, one: Expectation, held: bool, what: str, since: float = 0.0) -> None:
         now = self._stage.now
@@ -347,29 +342,32 @@ class Director:
 
     # Ending.
 
-    def _progress(self) -> None:
-        if self._stage.now >= self._progress_at + PROGRESS:
-            self._progress_at = self._stage.now
-            self._report(self._stage.now, "")
-
     def _finish(self) -> Play:
-        started = self._started or {}
         verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
         sent = {
-            host: (messages - started.get(host, (0, 0))[0], volume - started.get(host, (0, 0))[1])
+            host: (messages - self._started[host][0], volume - self._started[host][1])
             for host, (messages, volume) in self._stage.sent().items()
         }
-        known: dict[str, Any] = self._observations.record()
+        self._series.end()
         return Play(
             round(self._stage.now, 6),
             (*verdicts, *self._failed),
-            tuple(self._done),
+            tuple(self._played),
             self._truth.hosts,
             sent,
-            known,
+            self._observations,
             self._stage.marks(),
-            self._series.record(),
+            self._series,
         )
+
+
+def _link_changes(flap: a.Flap) -> Iterator[tuple[float, bool]]:
+    """The seconds after which the link changes, and whether it is up then. It is down at first, and up at the end."""
+    after, is_up = float(flap.down), True
+    while after < flap.lasts:
+        yield after, is_up
+        after, is_up = after + (flap.up if is_up else flap.down), not is_up
+    yield flap.lasts, True
 
 
 def _describe(event: Event, hosts: tuple[str, ...]) -> str:

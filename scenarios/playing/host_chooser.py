@@ -40,24 +40,24 @@ class HostChooser:
     def _kept(self, selector: Selector) -> Iterable[str]:
         if not isinstance(selector, (s.Part, s.Some, s.BridgeBetween)):
             return self._meant(selector)
-        known = self._drawn.get(id(selector), ())
-        if not known or not all(self._truth.running(host) for host in known):
-            known = self._drawn[id(selector)] = tuple(self._meant(selector))
-        return known
+        drawn = self._drawn.get(id(selector), ())
+        if not drawn or not all(self._truth.running(host) for host in drawn):
+            drawn = self._drawn[id(selector)] = tuple(self._meant(selector))
+        return drawn
 
     def sides(self, sides: Iterable[Selection]) -> tuple[tuple[str, ...], ...]:
         """The sides of a partition. `rest` means all hosts that no other side names. Without `rest`, these hosts are a
         side of their own."""
         made: list[tuple[str, ...]] = []
-        taken: set[str] = set()
+        assigned: set[str] = set()
         rest_side: int | None = None
         for number, side in enumerate(sides):
             if s.Rest() in side:
                 rest_side = number
             chosen = self.hosts(Selection(tuple(one for one in side if not isinstance(one, s.Rest))))
-            made.append(tuple(host for host in chosen if host not in taken))
-            taken.update(made[-1])
-        left = tuple(host for host in self._truth.hosts if host not in taken)
+            made.append(tuple(host for host in chosen if host not in assigned))
+            assigned.update(made[-1])
+        left = tuple(host for host in self._truth.hosts if host not in assigned)
         if rest_side is not None:
             made[rest_side] += left
         elif left:
@@ -86,22 +86,23 @@ class HostChooser:
             case s.Of(event):
                 return self.subjects.get(self._script.index_of(event), ())
             case s.OfRole(role):
-                return [host for host in truth.hosts if truth.roles[host] == role]
+                return [host for host in truth.hosts if truth.groups[host].role == role]
             case s.Leader(mesh):
                 leader = self.leader(mesh)
                 return [leader] if leader is not None else []
             case s.Next(count, mesh):
                 return self._next(count, mesh)
             case s.Part(share, group):
-                able = self._running(self._group(group) if group else truth.hosts)
-                return self.sample(able, max(1, round(share * len(able))))
+                running = self._running(self._group(group) if group else truth.hosts)
+                return self.sample(running, max(1, round(share * len(running))))
             case s.Some(count, group):
                 return self.sample(self._running(self._group(group)), count)
             case s.PeerOf(client):
                 relay = self._stage.relay(client) if client in truth.groups else None
                 return [relay] if relay is not None else []
             case s.BridgeBetween(one, other):
-                joined = [host for host, meshes in truth.bridges.items() if one in meshes and other in meshes]
+                groups = {group for group, meshes in self._script.bridges.items() if one in meshes and other in meshes}
+                joined = [host for host, group in truth.groups.items() if group.name in groups]
                 return self.sample(self._running(joined), 1)
             case s.Rest():
                 return []
@@ -112,7 +113,7 @@ class HostChooser:
         return [host for host in order if host != leader][:count]
 
     def _group(self, name: str) -> list[str]:
-        return [host for host, group in self._truth.groups.items() if group == name]
+        return [host for host, group in self._truth.groups.items() if group.name == name]
 
     def _running(self, hosts: Iterable[str]) -> list[str]:
         return [host for host in hosts if self._truth.running(host)]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 from typing import Any
 
 from scenarios.playing.stage import Stage
@@ -14,53 +13,37 @@ MOST_CHANGES = 200_000
 MOST_NOTES = 1000
 
 
-@dataclass(frozen=True, slots=True)
-class FalseDeath:
-    at: float
-    mesh: str
-    subject: str
-    by: str
-
-    def __str__(self) -> str:
-        return f"{self.by} thought {self.subject} dead at {self.at:.2f} s in {self.mesh}"
-
-
 class Observations:
     """An `Observer`."""
 
-    def __init__(self, truth: GroundTruth) -> None:
+    def __init__(self, truth: GroundTruth, stage: Stage) -> None:
         self._truth = truth
-        self.stage: Stage | None = None
-        """Set before anything can be observed."""
-        self.false: list[FalseDeath] = []
-        self.circles: list[tuple[float, tuple[str, ...]]] = []
+        self._stage = stage
+        self.false_deaths: list[tuple[str, str]] = []
+        """The mesh, and a description."""
+        self.loops: list[tuple[float, tuple[str, ...]]] = []
         self.changes: list[tuple[float, str, str, tuple[str, ...], tuple[str, ...]]] = []
         """The time, the host, the mesh, the members that the host thinks dead from now on, and those that it thinks
         alive."""
         self.left_out = 0
         """The number of names beyond `MOST_CHANGES`."""
         self.notes: list[tuple[float, str, str]] = []
-        self.counted: Counter[str] = Counter()
-        """The number of notes with each text."""
-        self.told: set[tuple[str, str]] = set()
-        """The same notes as pairs of host and text."""
+        self.note_counts: Counter[str] = Counter()
+        self.problems: set[tuple[str, str]] = set()
+        """The notes as pairs of host and text."""
         self._names = 0
-
-    @property
-    def _now(self) -> float:
-        return self.stage.now if self.stage is not None else 0.0
 
     def report_liveness(
         self, host: str, mesh: str, gone: tuple[str, ...], back: tuple[str, ...], pruned: tuple[str, ...]
     ) -> None:
-        now = self._now
+        now = self._stage.now
         if now < 0:
             return
         # Only pruning counts as a false death, because a client may think a silent peer down. A host that is no longer
         # a member receives nothing, so it may prune anybody.
         for subject in pruned if host in self._truth.members[mesh] else ():
             if not self._truth.may_seem_dead(subject, host, now):
-                self.false.append(FalseDeath(now, mesh, subject, host))
+                self.false_deaths.append((mesh, f"{host} thought {subject} dead at {now:.2f} s in {mesh}"))
         self._names += len(gone) + len(back)
         if not gone and not back:
             return
@@ -70,24 +53,23 @@ class Observations:
             self.changes.append((round(now, 6), host, mesh, gone, back))
 
     def report_loop(self, path: tuple[str, ...]) -> None:
-        if self._now >= 0:
-            self.circles.append((self._now, path))
+        if self._stage.now >= 0:
+            self.loops.append((self._stage.now, path))
 
     def noticed(self, host: str, what: str) -> None:
-        self.counted[what] += 1
-        if len(self.told) < MOST_CHANGES:
-            self.told.add((host, what))
+        self.note_counts[what] += 1
+        if len(self.problems) < MOST_CHANGES:
+            self.problems.add((host, what))
         if len(self.notes) < MOST_NOTES:
             # Notes from before the meshes were idle get the time 0.
-            self.notes.append((round(max(0.0, self._now), 6), host, what))
+            self.notes.append((round(max(0.0, self._stage.now), 6), host, what))
 
     def record(self) -> dict[str, Any]:
-        """The data for the record of a run, as JSON values."""
         return {
             "changes": self.changes,
             "left_out": self.left_out,
-            "false_deaths": [str(one) for one in self.false[:MOST_NOTES]],
-            "circles": [[round(at, 6), *path] for at, path in self.circles[:MOST_NOTES]],
+            "false_deaths": [text for _, text in self.false_deaths[:MOST_NOTES]],
+            "circles": [[round(at, 6), *path] for at, path in self.loops[:MOST_NOTES]],
             "notes": self.notes,
-            "noticed": dict(sorted(self.counted.items())),
+            "noticed": dict(sorted(self.note_counts.items())),
         }

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import orjson
 
@@ -27,6 +27,7 @@ MAX_RECORD = 256 * 1024 * 1024
 MOST_SEED = 2**63 - 1
 """The largest number that a record can hold."""
 WORLDS = ("simulated", "real")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,55 +84,59 @@ def write(path: Path, run: Run, limits: Sequence[Limit], play: Play) -> bool:
         "nodes": run.nodes,
         "seed": run.seed,
         "patience": run.patience,
-        "limits": [asdict(limit) for limit in limits],
+        "limits": limits,
         "held": play.held,
         "seconds": play.seconds,
-        "verdicts": [asdict(verdict) for verdict in play.verdicts],
-        "events": [asdict(done) for done in play.done],
+        "verdicts": play.verdicts,
+        "events": [
+            {"at": event.at, "place": event.index, "line": event.line, "name": event.name, "hosts": event.hosts}
+            for event in play.events
+        ],
         "hosts": play.hosts,
         "sent": play.sent,
-        "seen": play.seen,
-        "story": play.story,
+        "seen": play.observations.record(),
+        "story": play.series.record(),
         "trace": play.trace,
         "marks": play.marks,
-    })  # fmt: skip
-    try:
-        another = path.exists() and path.read_bytes() != record
-        put(path, record)
-    except OSError as error:
-        raise LocalError("report-unwritable", f"cannot write {path}: {error}", "name another folder") from error
-    return another
+    }, default=tuple)  # fmt: skip
+    replaces = False
+    with suppress(OSError):
+        replaces = path.is_file() and path.read_bytes() != record
+    write_file(path, record)
+    return replaces
 
 
-def put(path: Path, content: bytes) -> None:
+def write_file(path: Path, content: bytes, hint: str = "name another folder") -> None:
     """Write a file, and make its folder if necessary. The file is written completely, or the old one stays. Raises
-    `OSError`."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    fresh = _fresh(path)
+    `LocalError`."""
+    temporary = _temporary_path(path)
     try:
-        fresh.write_bytes(content)
-        if fresh != path:
-            fresh.replace(path)
-    except BaseException:
-        if fresh != path:
-            fresh.unlink(missing_ok=True)
-        raise
+        path.parent.mkdir(parents=True, exist_ok=True)
+        temporary.write_bytes(content)
+        if temporary != path:
+            temporary.replace(path)
+    except OSError as error:
+        raise LocalError("unwritable", f"cannot write {path}: {error}", hint) from error
+    finally:
+        if temporary != path:
+            with suppress(OSError):
+                temporary.unlink()
 
 
-def _fresh(path: Path) -> Path:
+def _temporary_path(path: Path) -> Path:
     """The path at which a file is written before it replaces the old one. It is in the same folder. Pipes and the like
     are written directly."""
     return path if path.exists() and not path.is_file() else path.with_suffix(".new")
 
 
-def prove_writable(path: Path) -> None:
+def check_writable(path: Path) -> None:
     """Check that a file can be written, before there is anything to write. Files and folders that this makes are
     removed again.
 
     Raises `LocalError`.
     """
     made: list[Path] = []
-    files = (_fresh(path), path)
+    files = (_temporary_path(path), path)
     try:
         made += [entry for entry in (*files, *path.parents) if not entry.exists()]
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -163,8 +168,10 @@ def read(path: Path) -> Recorded:
             raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORM}")
         return Recorded(
             _origin(fields),
-            tuple((_number(one["line"]), _text(one["about"]), one["held"] is True) for one in fields["verdicts"]),
-            tuple(_text(mark) for mark in fields["marks"]),
+            tuple(
+                (_typed(one["line"], int), _typed(one["about"], str), one["held"] is True) for one in fields["verdicts"]
+            ),
+            tuple(_typed(mark, str) for mark in fields["marks"]),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
@@ -172,10 +179,10 @@ def read(path: Path) -> Recorded:
 
 def _origin(fields: Any) -> Run:
     origin = Run(
-        parse(_text(fields["script"]), _text(fields["source"])),
-        _number(fields["nodes"]),
-        _number(fields["seed"]),
-        _text(fields["world"]),
+        parse(_typed(fields["script"], str), _typed(fields["source"], str)),
+        _typed(fields["nodes"], int),
+        _typed(fields["seed"], int),
+        _typed(fields["world"], str),
         float(fields["patience"]),
     )
     if origin.world not in WORLDS:
@@ -187,13 +194,7 @@ def _origin(fields: Any) -> Run:
     return origin
 
 
-def _text(value: Any) -> str:
-    if not isinstance(value, str):
-        raise TypeError(f"{type(value).__name__} where text should be")
-    return value
-
-
-def _number(value: Any) -> int:
-    if not isinstance(value, int) or isinstance(value, bool):
-        raise TypeError(f"{type(value).__name__} where a number should be")
+def _typed(value: object, kind: type[T]) -> T:
+    if not isinstance(value, kind) or isinstance(value, bool):
+        raise TypeError(f"{type(value).__name__} where {'text' if kind is str else 'a number'} should be")
     return value

@@ -12,9 +12,8 @@ from dataclasses import dataclass
 from ipaddress import IPv6Network
 from typing import Protocol
 
+from scenarios.playing.traffic import Traffic
 from scenarios.script.actions import Action
-from scenarios.script.model import Group, Script
-from smeg.errors import LocalError
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,33 +23,13 @@ class PlannedAct:
     action: Action
     hosts: tuple[str, ...] = ()
     sides: tuple[tuple[str, ...], ...] = ()
-    """For a partition: its sides, which together contain all hosts. For traffic: the senders and the receivers, pair by
-    pair. For `block` and `copy-state`: the hosts on the other side, and the original."""
+    """For `partition`. Together they contain all hosts."""
+    pairs: tuple[tuple[str, str], ...] = ()
+    """For `traffic` and `block`."""
+    original: str = ""
+    """For `copy-state`: the host to copy from."""
     undo: bool = False
     """Whether to end the action, because its time is over."""
-
-
-def original_of(act: PlannedAct) -> str:
-    """The host of which others become a copy. Raises `LocalError` if there is none, or if it is one of these others."""
-    (originals,) = act.sides
-    if not originals:
-        raise LocalError("no-original", "no host has a state to copy at this moment")
-    if originals[0] in act.hosts:
-        raise LocalError("own-copy", f"{originals[0]} would be a copy of itself", "name another host")
-    return originals[0]
-
-
-def check_nats(act: PlannedAct, groups: Mapping[str, Group]) -> None:
-    """Raises `LocalError` if one of these hosts is not behind a NAT. `groups` has the group of each host."""
-    found = [host for host in act.hosts if not groups[host].nat]
-    if found:
-        raise LocalError("no-nat", f"{', '.join(found)}: not behind a NAT", "say `nat: yes` of their group")
-
-
-def blocked(act: PlannedAct) -> frozenset[frozenset[str]]:
-    """The pairs of hosts between which nothing gets through any more."""
-    (others,) = act.sides
-    return frozenset(frozenset((host, other)) for host in act.hosts for other in others if host != other)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,17 +46,17 @@ class Limit:
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class DaemonView:
     """A daemon's view of one of its meshes."""
 
-    knows: Hashable
+    digest: Hashable
     """Equal for two daemons that have the same documents."""
     silent: frozenset[str]
     """The members that the daemon thinks dead, or whose daemons it thinks down."""
     leader: str | None
 
 
-def most_followed(views: Iterable[Seen | None]) -> tuple[str | None, int]:
+def most_followed(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
     """The leader that most daemons follow, and their number."""
     votes = Counter(view.leader for view in views if view is not None and view.leader is not None)
     return min(votes.items(), key=lambda each: (-each[1], each[0]), default=(None, 0))
@@ -111,10 +90,8 @@ class Observer(Protocol):
 
 
 class Stage(Protocol):
-    kind: str
-    """`simulated` or `real`."""
-
-    def limits(self, script: Script) -> list[Limit]: ...
+    limits: list[Limit]
+    traffic: Traffic
 
     @property
     def now(self) -> float: ...
@@ -126,13 +103,13 @@ class Stage(Protocol):
         """Let time pass. Raises `LocalError` if a daemon fails by itself."""
 
     def do(self, act: PlannedAct) -> None:
-        """Carry out an action. Raises `LocalError` if it is refused."""
+        """Carry out any action but `traffic`. Raises `LocalError` if it is refused."""
 
     def close(self) -> None: ...
 
     # Observations.
 
-    def seen(self, host: str, mesh: str) -> Seen | None:
+    def seen(self, host: str, mesh: str) -> DaemonView | None:
         """A daemon's view of a mesh. None if it is not up, or not in that mesh."""
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
@@ -161,9 +138,6 @@ class Stage(Protocol):
         """The paths of packets to a network behind a member, as far as this world has hosts. A packet has arrived if
         the last host sends it out of this world."""
 
-    def longest_outage(self) -> tuple[float, str]:
-        """The longest time in seconds for which a pair had no answer to its traffic, and a description of it."""
-
     def interfaces(self, host: str) -> int:
         """How many WireGuard interfaces a host has."""
 
@@ -173,7 +147,7 @@ class Stage(Protocol):
     def largest_memory(self) -> float | None:
         """The memory of the largest daemon in MiB. None if it cannot be measured."""
 
-    def sent(self) -> Mapping[str, tuple[int, int]]:
+    def sent(self) -> dict[str, tuple[int, int]]:
         """The messages and bytes that each host has sent so far."""
 
     def marks(self) -> tuple[str, ...]:

@@ -1,18 +1,14 @@
-"""Records the course of a run for its report: each change of a host's state, and a sample every second.
-
-A sample has the leader, the number of hosts that are thought alive, and the traffic.
-"""
+"""Records the course of a run for its report: each change of a host's state, and a sample every second."""
 
 from __future__ import annotations
 
 from collections import Counter
 from statistics import median_low
-from typing import Any
+from typing import Any, NamedTuple
 
 from scenarios.playing.stage import PlannedAct, Stage, most_followed
 from scenarios.playing.truth import GroundTruth, HostState
 from scenarios.script import actions as a
-from scenarios.script.model import Script
 
 MOST_SAMPLES = 1200
 """samples of a run. If there are more, every second one is removed, and from then on they are taken half as often."""
@@ -22,40 +18,73 @@ OUTSIDE = "outside"
 """The state of a host whose daemon is up, but in no mesh."""
 
 
+class MeshSample(NamedTuple):
+    leader: str | None
+    """The host that most members follow."""
+    followers: int
+    members: int
+    running: int
+    least_alive: int
+    median_alive: int
+    most_alive: int
+    """How many members are thought alive by the members that are up."""
+
+
+class Sample(NamedTuple):
+    at: float
+    messages: int
+    volume: int
+    """The messages and bytes since the previous sample."""
+    busiest: int
+    """bytes per second of the host that sent most."""
+    meshes: list[MeshSample]
+
+
+class HostSample(NamedTuple):
+    state: str
+    meshes: list[int]
+    """Indexes in the list of all meshes."""
+    relay: str | None
+
+
 class TimeSeries:
-    def __init__(self, script: Script, truth: GroundTruth, stage: Stage) -> None:
+    def __init__(self, truth: GroundTruth, stage: Stage) -> None:
         self._truth = truth
         self._stage = stage
-        self._meshes = tuple(script.meshes)
+        self.meshes = tuple(truth.members)
+        self.before: dict[str, HostSample] = {}
+        self.after: dict[str, HostSample] = {}
+        self.transitions: list[tuple[float, str, str]] = []
+        """The time, a host, and its new state."""
+        self.acts: list[tuple[float, int, bool]] = []
+        """The time, the index of an event, and whether it was undone then."""
+        self.samples: list[Sample] = []
         self._states: dict[str, str] = {}
-        self._before: list[list[Any]] = []
-        self._changes: list[tuple[float, str, str]] = []
-        self._actions: list[tuple[float, int, bool]] = []
-        self._samples: list[list[Any]] = []
         self._every, self._skipped = 1, 0
         self._sent: dict[str, tuple[int, int]] = {}
         self._sampled_at = 0.0
 
     def begin(self) -> None:
         """The meshes are formed and idle."""
-        self._states = {host: self._state(host) for host in self._truth.hosts}
-        self._before = self._topology()
-        self._sent = dict(self._stage.sent())
+        self.before = {host: self._host_sample(host) for host in self._truth.hosts}
+        self._states = {host: sample.state for host, sample in self.before.items()}
+        self._sent = self._stage.sent()
         self._take_sample(0.0)
+
+    def end(self) -> None:
+        self.after = {host: self._host_sample(host) for host in self._truth.hosts}
 
     def done(self, act: PlannedAct, event: int, now: float) -> None:
         """An action was carried out. `event` is the index of its event in the timeline."""
-        if len(self._actions) < MAX_CHANGES:
-            self._actions.append((round(now, 6), event, act.undo))
+        if len(self.acts) < MAX_CHANGES:
+            self.acts.append((round(now, 6), event, act.undo))
         # Certificates expire when all clocks say so. So one clock may end the membership of hosts whose clocks jumped
         # earlier.
-        hosts = self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts
-        for host in hosts:
+        for host in self._truth.hosts if isinstance(act.action, a.Clock) else act.hosts:
             state = self._state(host)
-            if state != self._states[host]:
-                self._states[host] = state
-                if len(self._changes) < MAX_CHANGES:
-                    self._changes.append((round(now, 6), host, state))
+            if state != self._states[host] and len(self.transitions) < MAX_CHANGES:
+                self.transitions.append((round(now, 6), host, state))
+            self._states[host] = state
 
     def sample(self) -> None:
         """Another second is over."""
@@ -64,73 +93,50 @@ class TimeSeries:
             self._take_sample(self._stage.now)
 
     def record(self) -> dict[str, Any]:
-        """The data for the record of a run, as JSON values."""
         return {
-            "meshes": self._meshes,
-            "before": self._before,
-            "after": self._topology(),
-            "turns": self._changes,
-            "deeds": self._actions,
-            "samples": self._samples,
+            "meshes": self.meshes,
+            "before": list(self.before.values()),
+            "after": list(self.after.values()),
+            "turns": self.transitions,
+            "deeds": self.acts,
+            "samples": self.samples,
         }
 
     def _take_sample(self, now: float) -> None:
-        self._skipped = 0
-        sent = self._stage.sent()
-        before = {host: self._sent.get(host, (0, 0)) for host in sent}
-        spent = {host: max(0, volume - before[host][1]) for host, (_, volume) in sent.items()}
-        seconds = now - self._sampled_at
-        self._samples.append([
-            round(now, 3),
-            sum(max(0, count - before[host][0]) for host, (count, _) in sent.items()),
-            sum(spent.values()),
-            round(max(spent.values(), default=0) / seconds) if seconds else 0,
-            [self._mesh(mesh) for mesh in self._meshes],
-        ])  # fmt: skip
-        self._sent, self._sampled_at = dict(sent), now
-        if len(self._samples) > MOST_SAMPLES:
+        sent, seconds = self._stage.sent(), now - self._sampled_at
+        messages = sum(max(0, count - self._sent[host][0]) for host, (count, _) in sent.items())
+        volumes = [max(0, volume - self._sent[host][1]) for host, (_, volume) in sent.items()]
+        busiest = round(max(volumes) / seconds) if seconds else 0
+        meshes = [self._mesh_sample(mesh) for mesh in self.meshes]
+        self.samples.append(Sample(round(now, 3), messages, sum(volumes), busiest, meshes))
+        self._sent, self._sampled_at, self._skipped = sent, now, 0
+        if len(self.samples) > MOST_SAMPLES:
             self._thin()
 
     def _thin(self) -> None:
         """Keep only the later one of every two samples, with the sums of both."""
-        first, *later = self._samples
-        kept = [first]
-        for one, other in zip(later[::2], later[1::2], strict=False):
-            busiest = max(one[3], other[3])
-            kept.append([other[0], one[1] + other[1], one[2] + other[2], busiest, other[4]])
-        self._samples = kept + ([later[-1]] if len(later) % 2 else [])
+        first, *later = self.samples
+        self.samples = [first]
+        for one, other in zip(later[::2], later[1::2], strict=True):
+            sums = one.messages + other.messages, one.volume + other.volume
+            self.samples.append(Sample(other.at, *sums, max(one.busiest, other.busiest), other.meshes))
         self._every *= 2
 
-    def _mesh(self, mesh: str) -> list[Any]:
-        """The present state of one mesh, as a list:
-
-        - the host that most members follow, and how many follow it
-        - the number of members, and how many of them are running
-        - how many members are thought alive: the lowest, the median and the highest number that a member has
-        """
-        running = self._truth.running_members(mesh)
-        members = self._truth.members[mesh]
-        views = [seen for seen in (self._stage.seen(host, mesh) for host in running) if seen is not None]
-        opinions = Counter(seen.silent for seen in views)
-        thought = sorted(
-            len(members) - len(members & silent) for silent, count in opinions.items() for _ in range(count)
-        )  # fmt: skip
-        spread = [thought[0], median_low(thought), thought[-1]] if thought else [0, 0, 0]
-        return [*most_followed(views), len(members), len(running), *spread]
+    def _mesh_sample(self, mesh: str) -> MeshSample:
+        running, members = self._truth.running_members(mesh), self._truth.members[mesh]
+        views = [view for view in (self._stage.seen(host, mesh) for host in running) if view is not None]
+        opinions = Counter(view.silent for view in views)
+        alive = [len(members) - len(members & silent) for silent, count in opinions.items() for _ in range(count)]
+        spread = (min(alive), median_low(alive), max(alive)) if alive else (0, 0, 0)
+        return MeshSample(*most_followed(views), len(members), len(running), *spread)
 
     def _state(self, host: str) -> str:
         state = self._truth.host_states[host]
         member = any(host in members for members in self._truth.members.values())
         return state.value if member or state in (HostState.OFF, HostState.DOWN) else OUTSIDE
 
-    def _topology(self) -> list[list[Any]]:
-        """For each host: its state, the indexes of its meshes in the list, and its relay if it is a client."""
+    def _host_sample(self, host: str) -> HostSample:
         truth = self._truth
-        return [
-            [
-                self._state(host),
-                [index for index, mesh in enumerate(self._meshes) if host in truth.members[mesh]],
-                self._stage.relay(host) if truth.roles[host] == "client" and truth.running(host) else None,
-            ]
-            for host in truth.hosts
-        ]
+        meshes = [index for index, mesh in enumerate(self.meshes) if host in truth.members[mesh]]
+        has_relay = truth.groups[host].role == "client" and truth.running(host)
+        return HostSample(self._state(host), meshes, self._stage.relay(host) if has_relay else None)

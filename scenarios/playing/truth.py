@@ -6,10 +6,11 @@ worlds.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum
 from math import inf
 
-from scenarios.playing.stage import PlannedAct, original_of
+from scenarios.playing.stage import PlannedAct
 from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
 
@@ -46,20 +47,15 @@ class GroundTruth:
         """`patience` stretches the times for which others may still be wrong."""
         self._settles, self._wake_grace = SETTLES * patience, WAKE_GRACE * patience
         self._client_failover = CLIENT_FAILOVER * patience
-        self.groups = {name: group.name for name, group in script.names(nodes)}
-        self.roles = {name: group.role for name, group in script.names(nodes)}
+        self.groups = dict(script.names(nodes))
         self.hosts = tuple(self.groups)
-        self.bridges: dict[str, tuple[str, ...]] = {}
-        """The meshes that each bridge connects, by host."""
         self._mesh = script.mesh
         self.members: dict[str, set[str]] = {mesh: set() for mesh in script.meshes}
         self.host_states: dict[str, HostState] = {}
-        for name, group in script.names(nodes):
+        for name, group in self.groups.items():
             self.host_states[name] = HostState.OFF if group.begins is Begins.OFF else HostState.UP
             for mesh in script.meshes_of(group):
                 self.members[mesh].add(name)
-            if group.name in script.bridges:
-                self.bridges[name] = script.bridges[group.name]
         self.sides: dict[str, int] = {}
         """The side of each host in a partition. Empty if there is none."""
         self.mute: set[str] = set()
@@ -76,7 +72,7 @@ class GroundTruth:
         """Hosts that run with a copy of another host's state, and that other host."""
         founders = script.founders(nodes).values()
         self._certified = {
-            name: group.certified for name, group in script.names(nodes) if group.certified and name not in founders
+            name: group.certified for name, group in self.groups.items() if group.certified and name not in founders
         }
         self._jumped: dict[str, float] = dict.fromkeys(self.hosts, 0.0)
         """By how many seconds each wall clock is ahead."""
@@ -88,7 +84,7 @@ class GroundTruth:
 
     # Events.
 
-    def note(self, act: PlannedAct, now: float) -> None:
+    def apply(self, act: PlannedAct, now: float) -> None:
         """Take in an action that was carried out."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
@@ -98,13 +94,11 @@ class GroundTruth:
             case a.Partition():
                 # Hosts that were on different sides of an earlier partition may be on the same side now. Clients may be
                 # cut off from the peers that they use.
-                clients = [host for host, role in self.roles.items() if role == "client"]
-                for host in (*self.sides, *clients):
-                    self._returned[host] = self._began[host] = now
+                clients = [host for host, group in self.groups.items() if group.role == "client"]
+                self._reconnect((*self.sides, *clients), now)
                 self.sides = {host: number for number, side in enumerate(act.sides) for host in side}
             case a.Heal():
-                for host in {*self.sides, *self.mute, *self._deaf}:
-                    self._returned[host] = self._began[host] = now
+                self._reconnect({*self.sides, *self.mute, *self._deaf}, now)
                 self.sides = {}
                 self.mute.clear()
                 self._deaf.clear()
@@ -115,17 +109,18 @@ class GroundTruth:
             case a.Loss(share=share):
                 self._link(self._lost, act.hosts, share >= 1 and not act.undo, now)
             case a.Roam() | a.NatRebind():
-                for host in act.hosts:
-                    self._returned[host] = self._began[host] = now
+                self._reconnect(act.hosts, now)
             case a.CopyState():
-                self.copies.update(dict.fromkeys(act.hosts, original_of(act)))
+                self.copies.update(dict.fromkeys(act.hosts, act.original))
             case a.Clock(jump=jump):
-                self._jump(act.hosts, jump, now)
+                for host in act.hosts:
+                    self._jumped[host] += jump
+                self.expire_certificates(now)
             case a.Join(mesh=mesh):
                 self.members[self._mesh(mesh)].update(act.hosts)
                 for host in act.hosts:
                     self._certified.pop(host, None)
-                    self._returned[host] = self._began[host] = now
+                self._reconnect(act.hosts, now)
             case a.Leave(mesh=mesh) | a.Evict(mesh=mesh):
                 self.members[self._mesh(mesh)].difference_update(act.hosts)
 
@@ -148,19 +143,14 @@ class GroundTruth:
         before = self.host_states[host]
         if host in self.copies and before in _ALIVE:
             # Nobody knows which of the two was reached until now.
-            self._returned[self.copies[host]] = self._began[self.copies[host]] = now
+            self._reconnect([self.copies[host]], now)
         if state is HostState.UP and before is not HostState.UP:
             self._returned[host] = now
             # A host that was paused has to notice this, and must not think others dead because of it.
             (self._woke if before is HostState.PAUSED else self._began)[host] = now
         self.host_states[host] = state
 
-    def _jump(self, hosts: tuple[str, ...], seconds: float, now: float) -> None:
-        for host in hosts:
-            self._jumped[host] += seconds
-        self.pass_to(now)
-
-    def pass_to(self, now: float) -> None:
+    def expire_certificates(self, now: float) -> None:
         """End the membership of hosts whose certificates have expired by all clocks. While the clocks disagree, either
         is possible."""
         if not self._certified:
@@ -173,10 +163,13 @@ class GroundTruth:
     def _link(self, down: set[str], hosts: tuple[str, ...], goes_down: bool, now: float) -> None:
         if goes_down:
             down.update(hosts)
-            return
-        for host in down & {*hosts}:
+        else:
+            self._reconnect(down.intersection(hosts), now)
+            down.difference_update(hosts)
+
+    def _reconnect(self, hosts: Iterable[str], now: float) -> None:
+        for host in hosts:
             self._returned[host] = self._began[host] = now
-        down.difference_update(hosts)
 
     # The present state.
 
@@ -187,14 +180,14 @@ class GroundTruth:
         """Whether a host has not come back in the last few seconds."""
         return now > self._returned.get(host, -inf) + self._settles
 
-    def _takes(self, host: str) -> float:
+    def _settling_time(self, host: str) -> float:
         """The seconds after its return until others know that a host is back, and it knows which of them are alive."""
-        return self._settles + (self._client_failover if self.roles[host] == "client" else 0.0)
+        return self._settles + (self._client_failover if self.groups[host].role == "client" else 0.0)
 
-    def heard(self, host: str) -> bool:
+    def can_send(self, host: str) -> bool:
         return self.running(host) and host not in self.mute
 
-    def doubled(self, host: str) -> bool:
+    def has_running_copy(self, host: str) -> bool:
         """Whether a daemon with a copy of this host's state runs elsewhere. Then messages for one may reach the
         other."""
         return any(one == host and self.host_states[copy] in _ALIVE for copy, one in self.copies.items())
@@ -226,14 +219,8 @@ class GroundTruth:
 
     def expected_dead(self, mesh: str, host: str) -> frozenset[str]:
         """The members that a host should think dead once the mesh has settled."""
-        return self._silent(mesh, self.sides.get(host, -1)) - {host}
-
-    def _silent(self, mesh: str, side: int) -> frozenset[str]:
-        return frozenset(
-            other
-            for other in self.members[mesh]
-            if not self.heard(other) or (self.sides and self.sides.get(other, -1) != side)
-        )
+        others = self.members[mesh] - {host}
+        return frozenset(other for other in others if not self.can_send(other) or not self.together(host, other))
 
     def may_seem_dead(self, subject: str, by: str, now: float) -> bool:
         """Whether the host `by` may think `subject` dead: because it is true, or because something has changed too
@@ -242,13 +229,16 @@ class GroundTruth:
             return True
         if self.host_states[by] is not HostState.UP or self.is_cut_off(subject) or self.is_cut_off(by):
             return True
-        if self.doubled(subject) or self.doubled(by):
+        if self.has_running_copy(subject) or self.has_running_copy(by):
             return True
-        back = self._returned.get(subject, -inf) + self._takes(subject), self._began.get(by, -inf) + self._takes(by)
+        back = (
+            self._returned.get(subject, -inf) + self._settling_time(subject),
+            self._began.get(by, -inf) + self._settling_time(by),
+        )
         return now <= max(back)
 
-    def counts(self, host: str, now: float) -> bool:
+    def has_valid_view(self, host: str, now: float) -> bool:
         """Whether the view of a host should be right: it is up, its link is good, and it was not paused a
         moment ago."""
-        sound = self.running(host) and not self.is_cut_off(host) and not self.doubled(host)
+        sound = self.running(host) and not self.is_cut_off(host) and not self.has_running_copy(host)
         return sound and now > self._woke.get(host, -inf) + self._wake_grace

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+
+from scenarios.playing.observations import Observations
+from scenarios.playing.time_series import TimeSeries
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,11 +32,9 @@ class Verdict:
 
 @dataclass(frozen=True, slots=True)
 class PlayedEvent:
-    """An event that happened."""
-
     at: float
-    place: int
-    """The index in the timeline."""
+    index: int
+    """In the timeline."""
     line: int
     name: str
     hosts: tuple[str, ...]
@@ -46,16 +46,14 @@ class Play:
 
     seconds: float
     verdicts: tuple[Verdict, ...]
-    done: tuple[PlayedEvent, ...]
+    events: tuple[PlayedEvent, ...]
     hosts: tuple[str, ...]
     sent: Mapping[str, tuple[int, int]]
     """The messages and bytes that each host has sent since the meshes were formed and idle."""
-    seen: Mapping[str, Any]
-    """The record of `Observations`, as JSON values."""
+    observations: Observations
     marks: tuple[str, ...]
     """For each full second and for the end, a digest of everything that had happened by then."""
-    story: Mapping[str, Any]
-    """The record of `TimeSeries`, as JSON values."""
+    series: TimeSeries
 
     @property
     def held(self) -> bool:

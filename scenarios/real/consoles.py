@@ -26,11 +26,11 @@ MOST_WAITING = 256
 
 
 class Console:
-    def __init__(self, reactor: Reactor, path: Path, patience: float) -> None:
-        """`path` is the control socket as seen from here. `patience` is the time for one answer in seconds."""
+    def __init__(self, reactor: Reactor, path: Path, timeout: float) -> None:
+        """`path` is the control socket as seen from here. `timeout` is the time for one answer in seconds."""
         self._reactor = reactor
         self._path = path
-        self._patience = patience
+        self._timeout = timeout
         self._socket: zmq.Socket[bytes] | None = None
         self._waiting: deque[tuple[bytes, Answered]] = deque()
         self._asked: Answered | None = None
@@ -48,12 +48,6 @@ class Console:
     def busy(self) -> bool:
         return self._asked is not None or bool(self._waiting)
 
-    def close(self) -> None:
-        """Close the connection. Questions that still wait get no answer."""
-        self._waiting.clear()
-        self._asked = None
-        self._disconnect()
-
     def _send(self) -> None:
         if self._asked is not None or not self._waiting:
             return
@@ -67,7 +61,7 @@ class Console:
         self._socket.send_multipart([b"", request])
         self._number += 1
         number = self._number
-        self._reactor.call(self._patience, lambda: self._give_up(number))
+        self._reactor.call(self._timeout, lambda: self._give_up(number))
 
     def _read(self) -> None:
         while self._socket is not None and self._socket.poll(0):
@@ -86,7 +80,7 @@ class Console:
             return
         self._disconnect()
         answered, self._asked = self._asked, None
-        answered(_silence(f"no answer within {self._patience:g} s"))
+        answered(_silence(f"no answer within {self._timeout:g} s"))
         self._send()
 
     def _disconnect(self) -> None:

@@ -12,7 +12,6 @@ import sys
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
 
 from scenarios.real import pinger
 from scenarios.real.hosts import Host
@@ -27,9 +26,9 @@ MOST_SENT = 20_000
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    what: str
+    kind: str
     """`reply`, `exceeded`, `unreachable`, or `failed` if it could not be sent."""
-    who: str
+    reporter: str
     """The address that reported this, or why the echo could not be sent."""
 
 
@@ -41,7 +40,7 @@ class Pinger:
 
     def __init__(self, reactor: Reactor, host: Host, port: int | None) -> None:
         """If `port` is given, connections are accepted there."""
-        program = [sys.executable, "-I", "-S", str(Path(pinger.__file__))]
+        program = [sys.executable, "-I", "-S", pinger.__file__]
         self._reactor = reactor
         self._process: subprocess.Popen[bytes] = host.converse([*program, *([str(port)] if port else [])])
         assert self._process.stdout is not None
@@ -50,7 +49,6 @@ class Pinger:
         self._partial_line = b""
         self._number = 0
         self._sent: dict[int, tuple[float, Ended]] = {}
-        self.ready = False
         reactor.watch(self._out, self._read)
 
     def send(self, address: str, hops: int, ended: Ended) -> None:
@@ -63,9 +61,6 @@ class Pinger:
         self._process.stdin.write(f"{self._number} {address} {hops}\n".encode())
         self._process.stdin.flush()
 
-    def close(self) -> None:
-        self._reactor.forget(self._out)
-
     def _read(self) -> None:
         try:
             data = os.read(self._out, 1 << 16)
@@ -76,10 +71,7 @@ class Pinger:
             return
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
-            if line == b"ready":
-                self.ready = True
-                continue
-            number, what, who = line.decode().split()
+            number, kind, reporter = line.decode().split()
             _, ended = self._sent.pop(int(number), (0.0, None))
             if ended is not None:
-                ended(Outcome(what, who))
+                ended(Outcome(kind, reporter))

@@ -3,100 +3,63 @@ do."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
 
 from scenarios.real.consoles import Answer
 from scenarios.real.real_host import RealHost
+from scenarios.real.views import Views
 from scenarios.script.model import Script
 from smeg.errors import LocalError, Problem
 
-STARTS = 60.0
-"""seconds that all daemons have to start, and again to form their meshes."""
 AT_A_TIME = 3
 """daemons that start or join a mesh at the same time. More would only wait for each other."""
-Wait = Callable[[float, str, Callable[[], bool]], None]
-"""Waits until a condition is true. The arguments are the longest time in seconds, a description, and the condition.
-Raises `LocalError`."""
+Wait = Callable[[str, Callable[[], bool]], None]
+"""Waits until a condition is true. The text describes it. Raises `LocalError` if that takes too long."""
 
 
 class MeshBuilder:
-    def __init__(self, script: Script, hosts: Mapping[str, RealHost], wait: Wait) -> None:
+    """All methods raise `LocalError` if a daemon refuses something or does not answer."""
+
+    def __init__(self, script: Script, hosts: Mapping[str, RealHost], views: Mapping[str, Views], wait: Wait) -> None:
         self._script = script
         self._hosts = hosts
+        self._views = views
         self._wait = wait
 
-    def start_all(self) -> None:
-        """Start all daemons, and return when they answer. Raises `LocalError`."""
-        waiting = list(self._hosts.values())
-        while waiting:
-            some, waiting = waiting[:AT_A_TIME], waiting[AT_A_TIME:]
-            up: set[str] = set()
-
-            def answered(name: str, answer: Answer, up: set[str] = up) -> None:
-                if isinstance(answer, Problem):
-                    self._hosts[name].polling.ask(partial(answered, name), "status")
-                else:
-                    up.add(name)
-
-            for host in some:
-                host.begin()
-                host.polling.ask(partial(answered, host.name), "status")
-            self._wait(STARTS, f"{len(some)} daemons answer", lambda: len(up) == len(some))  # noqa: B023
-
-    def form_meshes(self, nodes: int) -> dict[str, RealHost]:
-        """Let the hosts make and join the meshes of the script. Returns the founder of each mesh. Raises
-        `LocalError`."""
-        founders: dict[str, RealHost] = {}
-        done: list[str] = []
-        expected = 0
+    def build(self, nodes: int) -> None:
+        for names in _batches(list(self._hosts)):
+            self._start(names)
         for mesh in self._script.meshes:
-            founder, *others = (self._hosts[name] for name in self._script.first_members(mesh, nodes))
-            founders[mesh] = founder
-            expected += 1 + len(others)
-            self._form(mesh, founder, others, done)
-        self._wait(STARTS, "all have joined their meshes", lambda: len(done) == expected)
-        return founders
+            self._form(mesh, *self._script.first_members(mesh, nodes))
 
-    def _form(self, mesh: str, founder: RealHost, others: Sequence[RealHost], done: list[str]) -> None:
-        grant: dict[str, object] = {}
-        if self._script.has_exits:
-            grant = {"exit": True, "prefixes": ["::/0"]}
-        by_role: dict[str, list[RealHost]] = {}
-        for host in others:
-            by_role.setdefault(host.group.role, []).append(host)
+    def _start(self, names: Sequence[str]) -> None:
+        for name in names:
+            self._hosts[name].begin()
+            self._views[name].poll()
+        self._wait(f"{len(names)} daemons answer", lambda: all(self._views[name].fresh for name in names))
 
-        def founded(answer: Answer) -> None:
-            done.append(founder.name)
-            for role, joiners in by_role.items():
-                uses = len(joiners)
-                self._ask(founder, partial(invited, joiners), "invite", mesh=mesh, uses=uses, role=role, **grant)
+    def _form(self, mesh: str, founder: str, *others: str) -> None:
+        grant = {"exit": True, "prefixes": ["::/0"]} if self._script.has_exits else {}
+        self._request([founder], "new-mesh", name=mesh)
+        for role in dict.fromkeys(self._hosts[name].group.role for name in others):
+            joiners = [name for name in others if self._hosts[name].group.role == role]
+            (invitation,) = self._request([founder], "invite", mesh=mesh, uses=len(joiners), role=role, **grant)
+            for names in _batches(joiners):
+                self._request(names, "join-mesh", token=invitation["token"])
 
-        def invited(joiners: list[RealHost], answer: Answer) -> None:
-            assert not isinstance(answer, Problem)
-            waiting, token = deque(joiners), str(answer["token"])
-            for _ in range(min(AT_A_TIME, len(waiting))):
-                join_next(waiting, token)
-
-        def join_next(waiting: deque[RealHost], token: str) -> None:
-            host = waiting.popleft()
-            self._ask(host, partial(joined, host.name, waiting, token), "join-mesh", token=token)
-
-        def joined(name: str, waiting: deque[RealHost], token: str, answer: Answer) -> None:
-            done.append(name)
-            if waiting:
-                join_next(waiting, token)
-
-        self._ask(founder, founded, "new-mesh", name=mesh)
-
-    def _ask(self, host: RealHost, then: Callable[[Answer], None], command: str, **arguments: object) -> None:
-        """Send a request that has to succeed. If it does not, `LocalError` is raised while the reactor runs."""
-
-        def answered(answer: Answer) -> None:
+    def _request(self, names: Sequence[str], command: str, **arguments: object) -> list[Mapping[str, Any]]:
+        """Send a command to these daemons at the same time, and wait for their results."""
+        answers: list[Answer] = []
+        for name in names:
+            self._hosts[name].commands.ask(answers.append, command, **arguments)
+        self._wait(f"{', '.join(names)} answer {command}", lambda: len(answers) == len(names))
+        for answer in answers:
             if isinstance(answer, Problem):
-                what = f"{host.name} refuses {command}: {answer.message}"
+                what = f"{' or '.join(names)} refuses {command}: {answer.message}"
                 raise LocalError("never-formed", what, answer.hint or "see whether its meshes can work")
-            then(answer)
+        return [answer for answer in answers if not isinstance(answer, Problem)]
 
-        host.hands.ask(answered, command, **arguments)
+
+def _batches(names: Sequence[str]) -> Iterator[Sequence[str]]:
+    return (names[start : start + AT_A_TIME] for start in range(0, len(names), AT_A_TIME))

@@ -1,12 +1,15 @@
-"""Lists what the real world cannot do or observe of a script on this machine. This is reported before anything is
-started."""
+"""Finds out what this machine can do by trying it in a temporary world, and lists what the real world therefore cannot
+do or observe of a script. This is reported before anything is started."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Literal
 
 from scenarios.playing.stage import Limit
-from scenarios.real.abilities import Abilities
+from scenarios.real.hosts import World
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Event, Script
@@ -27,40 +30,98 @@ NO_TERMS = "real hosts join by an invitation, which does not limit their certifi
 NO_OTHERS = "only the simulated world has daemons of a later version"
 
 
-def limits(script: Script, able: Abilities) -> list[Limit]:
-    return [*_of_hosts(script, able), *_of_acts(script, able), *_of_checks(script)]
+_BRIDGE = (
+    "add table bridge probe; add chain bridge probe c { type filter hook forward priority 0 ; };"
+    ' add rule bridge probe c iifname "host1" drop'
+)
+_LOSS = "add rule bridge probe c numgen random mod 100 < 5 drop"
+_DOUBLES = (
+    'add table netdev probe; add chain netdev probe c { type filter hook egress device "host1" priority 0 ; };'
+    ' add rule netdev probe c numgen random mod 100 < 5 dup to "host1"'
+)
+_FRAMES = "import socket; socket.socket(socket.AF_PACKET, socket.SOCK_RAW).setsockopt(263, 15, 1)"
+_NAT = (
+    "add table ip probe; add chain ip probe c { type nat hook postrouting priority 100 ; };"
+    ' add rule ip probe c oifname "eth0" masquerade'
+)
 
 
-def _of_hosts(script: Script, able: Abilities) -> Iterator[Limit]:
+@dataclass(frozen=True, slots=True)
+class Abilities:
+    backend: Literal["kernel", "userspace"]
+    drops: bool
+    """Whether the switch can drop packets between hosts."""
+    loses: bool
+    """Whether it can drop packets at random."""
+    netem: bool
+    slows: bool
+    """Whether links can be made slow, by netem or by a program between a link and the switch."""
+    doubles: bool
+    """Whether messages can be duplicated, by netem or without it."""
+    translates: bool
+    """Whether a host can be a NAT."""
+
+
+def find_out() -> Abilities:
+    """Raises `LocalError` if daemons with WireGuard cannot run in namespaces here at all."""
+    with World() as world:
+        host = world.host("probe")
+        backend = world.wireguard()
+        drops = _nft(world, _BRIDGE)
+        netem = world.run(["tc", "qdisc", "add", "dev", host.link, "root", "netem", "delay", "1ms"]).returncode == 0
+        return Abilities(
+            backend,
+            drops,
+            drops and _nft(world, _LOSS),
+            netem,
+            netem or world.run([sys.executable, "-I", "-S", "-c", _FRAMES]).returncode == 0,
+            netem or _nft(world, _DOUBLES),
+            host.run(["nft", _NAT], check=False).returncode == 0,
+        )
+
+
+def _nft(world: World, rules: str) -> bool:
+    return world.run(["nft", rules]).returncode == 0
+
+
+def limits(script: Script, abilities: Abilities) -> list[Limit]:
+    return [*_of_hosts(script, abilities), *_of_acts(script, abilities), *_of_checks(script)]
+
+
+def _of_hosts(script: Script, abilities: Abilities) -> Iterator[Limit]:
     for group in script.hosts:
         about = f"hosts.{group.name}"
         if group.certified:
             yield Limit(group.line, f"{about}: certified", NO_TERMS, True)
         if group.speaks != "this":
             yield Limit(group.line, f"{about}: speaks {group.speaks}", NO_OTHERS, True)
-        if group.nat and not able.translates:
+        if group.nat and not abilities.translates:
             yield Limit(group.line, f"{about}: nat", NO_NAT, True)
-        if (group.firewall or not group.udp) and not able.drops:
+        if (group.firewall or not group.udp) and not abilities.drops:
             yield Limit(group.line, f"{about}: {'udp' if not group.udp else 'firewall'}", NO_DROPS, True)
-        if group.latency and not able.netem:
-            yield _slow(group.line, f"{about}: latency", able)
+        if group.latency and not abilities.netem:
+            yield _slow(group.line, f"{about}: latency", abilities)
         if group.latency > FARTHEST:
             yield Limit(group.line, f"{about}: latency {group.latency:g} s", TOO_FAR, True)
-        if group.loss and not able.loses:
+        if group.loss and not abilities.loses:
             yield Limit(group.line, f"{about}: loss", NO_CHANCE, True)
 
 
-def _of_acts(script: Script, able: Abilities) -> Iterator[Limit]:
+def _of_acts(script: Script, abilities: Abilities) -> Iterator[Limit]:
     for event in script.timeline:
-        if isinstance(event.action, a.Delay | a.Reorder) and not able.netem:
-            yield _slow(event.line, a.WORDS[type(event.action)], able)
-        why = _impossible(event, able)
+        if isinstance(event.action, a.Delay | a.Reorder) and not abilities.netem:
+            yield _slow(event.line, a.WORDS[type(event.action)], abilities)
+        why = _impossible(event, abilities)
         if why:
             yield Limit(event.line, a.WORDS[type(event.action)], why, True)
 
 
-def _slow(line: int, what: str, able: Abilities) -> Limit:
-    return Limit(line, f"{what} by the kernel", BY_PROGRAM, False) if able.slows else Limit(line, what, NO_NETEM, True)
+def _slow(line: int, what: str, abilities: Abilities) -> Limit:
+    return (
+        Limit(line, f"{what} by the kernel", BY_PROGRAM, False)
+        if abilities.slows
+        else Limit(line, what, NO_NETEM, True)
+    )
 
 
 def moves_peers(script: Script) -> bool:
@@ -75,15 +136,15 @@ def needs_slow_links(script: Script) -> bool:
     return script.uses(a.Delay, a.Reorder) or any(group.latency for group in script.hosts)
 
 
-def _impossible(event: Event, able: Abilities) -> str:
+def _impossible(event: Event, abilities: Abilities) -> str:
     match event.action:
         case a.Delay(by) if by > FARTHEST:
             return TOO_FAR
-        case a.Duplicate() if not able.doubles:
+        case a.Duplicate() if not abilities.doubles:
             return NO_DOUBLES
-        case a.Loss() if not able.loses:
+        case a.Loss() if not abilities.loses:
             return NO_CHANCE
-        case a.Partition() | a.Isolate() | a.Block() if not able.drops:
+        case a.Partition() | a.Isolate() | a.Block() if not abilities.drops:
             return NO_DROPS
     return ""
 

@@ -32,7 +32,7 @@ class _Trace:
     def over(self) -> bool:
         return self.last is not None or len(self.passed) == MOST_HOPS
 
-    def ask(self) -> None:
+    def send_next(self) -> None:
         """Send a packet for the next hop, or another one for the same hop."""
         if not self.over:
             self.sent += 1
@@ -42,20 +42,20 @@ class _Trace:
     def _answered(self, hop: int, outcome: Outcome) -> None:
         if self.over or hop != len(self.passed) + 1:
             return
-        if outcome.what != "failed":
-            self.passed.append(outcome.who)
-        if outcome.what == "exceeded":
-            self.ask()
+        if outcome.kind != "failed":
+            self.passed.append(outcome.reporter)
+        if outcome.kind == "exceeded":
+            self.send_next()
         else:
             self.last = outcome
 
 
 class RealPackets:
-    def __init__(self, reactor: Reactor, hosts: Mapping[str, RealHost], patience: float) -> None:
-        """`patience`: seconds after which a packet counts as lost."""
+    def __init__(self, reactor: Reactor, hosts: Mapping[str, RealHost], timeout: float) -> None:
+        """`timeout`: seconds after which a packet counts as lost."""
         self._reactor = reactor
         self._hosts = hosts
-        self.patience = patience
+        self.timeout = timeout
         self.addresses: dict[tuple[str, str], str] = {}
         """The addresses in the overlay by name and mesh, as any host has known them."""
         self._ended: dict[str, int] = {}
@@ -68,7 +68,7 @@ class RealPackets:
         """Send one packet from a host to another. `answered` is called when the answer arrives."""
 
         def ended(outcome: Outcome) -> None:
-            if outcome.what == "reply":
+            if outcome.kind == "reply":
                 answered()
 
         self._echo(sender, self.address(sender, to), HOPS, ended)
@@ -93,17 +93,17 @@ class RealPackets:
         found: dict[int, Outcome] = {}
         for number, (sender, to) in enumerate(pairs):
             self._echo(sender, self.address(sender, to), HOPS, partial(found.__setitem__, number))
-        self._reactor.run(self.patience, lambda: len(found) == len(pairs))
+        self._reactor.run(self.timeout, lambda: len(found) == len(pairs))
         return [self._packet_path(sender, to, found.get(number)) for number, (sender, to) in enumerate(pairs)]
 
     def _packet_path(self, sender: str, to: str, outcome: Outcome | None) -> PacketPath:
         if outcome is None:
             return PacketPath((sender,), False, "no answer")
-        if outcome.what == "reply":
+        if outcome.kind == "reply":
             return PacketPath((sender, to), True, ANSWERS["reply"])
-        if outcome.what == "failed":
-            return PacketPath((sender,), False, outcome.who)
-        return PacketPath((sender, *self._named([outcome.who])), False, ANSWERS[outcome.what])
+        if outcome.kind == "failed":
+            return PacketPath((sender,), False, outcome.reporter)
+        return PacketPath((sender, *self._named([outcome.reporter])), False, ANSWERS[outcome.kind])
 
     def trace(self, wanted: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The whole paths from hosts to addresses, all found at the same time."""
@@ -111,8 +111,8 @@ class RealPackets:
         traces = [_Trace(partial(self._echo, sender, address)) for sender, address in wanted]
         for _ in range(TRIES):
             for trace in traces:
-                trace.ask()
-            self._reactor.run(self.patience / TRIES, lambda: all(trace.over for trace in traces))
+                trace.send_next()
+            self._reactor.run(self.timeout / TRIES, lambda: all(trace.over for trace in traces))
             if all(trace.over for trace in traces):
                 break
         # Packets of these traces are meant to end by their hop limits. So up to as many as were sent do not count as

@@ -90,7 +90,6 @@ def main() -> None:
     sources: list[socket.socket | int] = [0, one]
     listener = socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6) if len(sys.argv) > 1 else None
     sources += [listener] if listener is not None else []
-    os.write(1, b"ready\n")
     while True:
         for ready in select.select(sources, [], [])[0]:
             if ready is one:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import IPv6Network
-from pathlib import Path
 
 from scenarios.real.consoles import Console
 from scenarios.real.echoes import Pinger
 from scenarios.real.hosts import HOME, Host, Process, World
 from scenarios.real.nat import FIREWALL, Nat
+from scenarios.real.processes import read_proc
 from scenarios.real.reactor import Reactor
 from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from scenarios.script.model import Group
@@ -44,18 +45,18 @@ class RealHost:
         self.off = False
         self.paused = False
         self._ending = False
-        self._again = False
+        self._restart_pending = False
         self._moves = 0
         self._roams = False
+        self._clock_ahead = 0.0
         self._environment: dict[str, str] = {}
         self._settings: Mapping[str, object] = {}
-        self.called = name
-        """The name in its configuration."""
-        self.largest = 0.0
-        """The most memory that a daemon of this host ever took, in MiB."""
+        self._configured_name = name
+        self.peak_memory = 0.0
+        """MiB, of all daemons that this host has had."""
         run = self.host.folder.parent
         self.polling = Console(reactor, run / "smegmesh" / "control.sock", 5.0 * patience)
-        self.hands = Console(reactor, run / "smegmesh" / "control.sock", 60.0 * patience)
+        self.commands = Console(reactor, run / "smegmesh" / "control.sock", 60.0 * patience)
         self.pinger: Pinger | None = None
 
     # Before the daemon runs.
@@ -75,14 +76,14 @@ class RealHost:
         if self.group.firewall:
             self.host.run(["nft", "-f", "-"], input=FIREWALL)
         if self.group.advertises:
-            self.reach(reached=True)
+            self.set_probe_target(exists=True)
         self._settings = settings
         self._configure(self.group)
         if may_fill:
             self.host.run(["mkdir", "-p", "-m", "700", STATE])
             self.host.run(["mount", "-t", "tmpfs", "-o", f"size={DISK},mode=700", "tmpfs", STATE])
         if fake_clock:
-            self.set_clock(0.0, 1.0)
+            self.change_clocks(0.0, 1.0)
             (self.host.folder / "fake_clock").mkdir()
             (self.host.folder / "fake_clock" / "sitecustomize.py").write_text(SITECUSTOMIZE.format(path=CLOCK))
             self._environment = {"PYTHONPATH": FAKE_CLOCK}
@@ -90,7 +91,7 @@ class RealHost:
 
     def _configure(self, group: Group) -> None:
         keys = {
-            "name": self.called,
+            "name": self._configured_name,
             "stateDir": STATE,
             "role": group.role,
             **self._routing_keys(group),
@@ -110,8 +111,7 @@ class RealHost:
         return keys
 
     def _endpoints(self) -> list[str]:
-        families: tuple[int, ...] = {"both": (4, 6), "ipv4": (4,), "ipv6": (6,)}[self.group.families]
-        return [str(self.host.address(4 if family == 4 else 6)) for family in families]
+        return [str(self.host.address(family)) for family in (4, 6) if self.group.families in ("both", f"ipv{family}")]
 
     def _probed(self) -> str:
         return str(BEHIND[self.host.number])
@@ -132,18 +132,18 @@ class RealHost:
         if self.up:
             return
         if self._ending and self.daemon is not None and self.daemon.running:
-            self._again = True
-            self._reactor.call(RESTART_POLL, self._begin_again)
+            self._restart_pending = True
+            self._reactor.call(RESTART_POLL, self._retry_begin)
             return
-        self._ending = self._again = self.paused = False
+        self._ending = self._restart_pending = self.paused = False
         if self.off:
             self.off = False
             self._plug("up")
         argv = ["smeg-node", "--config", "node.yaml"]
         self.daemon = self.host.start(argv, env=self._environment)
 
-    def _begin_again(self) -> None:
-        if self._again:
+    def _retry_begin(self) -> None:
+        if self._restart_pending:
             self.begin()
 
     def end(self) -> None:
@@ -153,7 +153,7 @@ class RealHost:
             self.daemon.interrupt()
 
     def kill_daemon(self) -> None:
-        self._ending = self._again = self.paused = False
+        self._ending = self._restart_pending = self.paused = False
         if self.daemon is not None:
             self.daemon.kill9()
         self.daemon = None
@@ -176,11 +176,10 @@ class RealHost:
             self.paused = False
             self.daemon.resume()
 
-    def measure(self) -> None:
-        """Update the peak memory of the daemon."""
+    def update_peak_memory(self) -> None:
         if self.daemon is not None:
-            with suppress(OSError):
-                self.largest = max(self.largest, peak_memory(self.daemon.pid))
+            found = re.search(r"VmHWM:\s*(\d+)", read_proc(f"/proc/{self.daemon.pid}/status"))
+            self.peak_memory = max(self.peak_memory, int(found[1]) / 1024 if found else 0.0)
 
     def log(self) -> str:
         with suppress(OSError):
@@ -204,7 +203,7 @@ class RealHost:
             return
         before, self._moves = self._moves, self._moves + 1
         for family in (4, 6):
-            old, new = (self.host.address(4 if family == 4 else 6) + 256 * moves for moves in (before, self._moves))
+            old, new = (self.host.address(family) + 256 * moves for moves in (before, self._moves))
             if str(old) in self.host.run(["ip", f"-{family}", "address", "show", "dev", "eth0"]).stdout:
                 length = 16 if family == 4 else 64
                 self.host.run(["ip", "address", "del", f"{old}/{length}", "dev", "eth0"])
@@ -225,9 +224,9 @@ class RealHost:
         lines = (line.split() for line in self.host.counters("snmp6").splitlines())
         return next((int(count) for name, count in lines if name == "Ip6InHdrErrors"), 0)
 
-    def reach(self, reached: bool) -> None:
-        """Set whether the target of its probe exists."""
-        verb = "replace" if reached else "del"
+    def set_probe_target(self, exists: bool) -> None:
+        """Make its probe succeed or fail."""
+        verb = "replace" if exists else "del"
         argv = ["ip", "-6", "address", verb, f"{self._probed()}/128", "dev", "lo"]
         self.host.run(argv, check=False)
 
@@ -260,20 +259,14 @@ class RealHost:
         shutil.copytree(other.host.folder / "state", state, dirs_exist_ok=True)
         if pauses:
             other.resume()
-        self.called, self._settings = other.called, other._settings
+        self._configured_name, self._settings = other._configured_name, other._settings
         self._configure(other.group)
         if other.group.advertises:
-            self.reach(reached=True)
+            self.set_probe_target(exists=True)
 
-    def set_clock(self, ahead: float, rate: float) -> None:
-        """`ahead`: the seconds by which the wall clock is ahead. `rate`: the seconds that the monotonic clock counts in
-        a second."""
+    def change_clocks(self, jump: float, rate: float) -> None:
+        """The wall clock jumps by `jump` seconds, and the monotonic clock counts `rate` seconds in a second."""
+        self._clock_ahead += jump
         new = self.host.folder / "clock.new"
-        new.write_text(f"{ahead} {rate}\n")
+        new.write_text(f"{self._clock_ahead} {rate}\n")
         new.rename(self.host.folder / "clock")
-
-
-def peak_memory(pid: int) -> float:
-    """The peak memory of a process in MiB. Raises `OSError` if there is no such process."""
-    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
-    return next((int(line.split()[1]) / 1024 for line in lines if line.startswith("VmHWM:")), 0.0)

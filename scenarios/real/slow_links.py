@@ -31,22 +31,19 @@ _OUTGOING = 4
 
 
 @dataclass(slots=True)
-class Pace:
-    """The speed of one link."""
-
+class LinkDelay:
     delay: float = 0.0
     reordered: float = 0.0
 
-    def towards_host(self, chance: random.Random) -> float:
+    def towards_host(self) -> float:
         """The seconds that one frame takes."""
-        return self.delay + (chance.uniform(0, LATE) if chance.random() < self.reordered else 0.0)
+        return self.delay + (random.uniform(0, LATE) if random.random() < self.reordered else 0.0)
 
 
 @dataclass(slots=True)
-class Air:
+class FrameQueue:
     """All frames that are in flight."""
 
-    chance: random.Random
     _waiting: list[tuple[float, int, socket.socket, bytes]] = field(default_factory=list)
     _order: count[int] = field(default_factory=count)
 
@@ -96,21 +93,19 @@ def receive(one: socket.socket) -> list[bytes]:
 
 
 def main() -> None:
-    air, paces, directions = (
-        Air(random.Random()),
-        dict[str, Pace](),
-        dict[socket.socket, tuple[socket.socket, Pace, bool]](),
-    )
+    queue = FrameQueue()
+    links: dict[str, LinkDelay] = {}
+    directions: dict[socket.socket, tuple[socket.socket, LinkDelay, bool]] = {}
     for pair in sys.argv[1:]:
         port, far = pair.split(":")
-        paces[port] = Pace()
+        links[port] = LinkDelay()
         near_end, far_end = open_port(port), open_port(far)
-        directions[near_end], directions[far_end] = (far_end, paces[port], False), (near_end, paces[port], True)
+        directions[near_end], directions[far_end] = (far_end, links[port], False), (near_end, links[port], True)
     os.write(1, b"ready\n")
     sources: list[socket.socket | int] = [0, *directions]
     partial_line = b""
     while True:
-        now, wake = time.monotonic(), air.next_at()
+        now, wake = time.monotonic(), queue.next_at()
         wait = None if wake is None else max(0.0, wake - now)
         for ready in select.select(sources, [], [], wait)[0]:
             if isinstance(ready, int):
@@ -119,17 +114,17 @@ def main() -> None:
                     return
                 *lines, partial_line = (partial_line + data).split(b"\n")
                 for port, delay, reordered in (line.decode().split() for line in lines):
-                    paces[port].delay, paces[port].reordered = float(delay), float(reordered)
+                    links[port].delay, links[port].reordered = float(delay), float(reordered)
                 continue
-            out, pace, to_host = directions[ready]
+            out, link, to_host = directions[ready]
             now = time.monotonic()
             for frame in receive(ready):
-                takes = pace.towards_host(air.chance) if to_host else pace.delay
+                takes = link.towards_host() if to_host else link.delay
                 if takes:
-                    air.put(now + takes, out, frame)
+                    queue.put(now + takes, out, frame)
                 else:
                     send(out, frame)
-        air.deliver(time.monotonic())
+        queue.deliver(time.monotonic())
 
 
 if __name__ == "__main__":

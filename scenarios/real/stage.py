@@ -12,14 +12,16 @@ from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 from itertools import permutations
 from pathlib import Path
+from typing import Any
 
-from scenarios.playing.stage import Limit, Observer, PacketPath, PlannedAct, Seen
+from scenarios.playing.mesh_commands import COMMAND_VERBS, MeshCommands, OnResult
+from scenarios.playing.stage import DaemonView, Observer, PacketPath, PlannedAct
 from scenarios.playing.traffic import Traffic
-from scenarios.real.abilities import Abilities
 from scenarios.real.actions import RealActions
+from scenarios.real.consoles import Answer
 from scenarios.real.forming import MeshBuilder
 from scenarios.real.hosts import World
-from scenarios.real.limits import limits, moves_peers, needs_slow_links
+from scenarios.real.limits import Abilities, limits, moves_peers, needs_slow_links
 from scenarios.real.nat import Nat
 from scenarios.real.packets import RealPackets
 from scenarios.real.reactor import Reactor
@@ -29,16 +31,16 @@ from scenarios.real.views import Views
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Group, Script
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
 from smeg.model.load_sharing import DEFAULT
 
 MOST_HOSTS = 64
-USUAL = 12
-"""hosts, unless another number is given."""
+DEFAULT_HOSTS = 12
 INTERNET_ADDRESS = IPv6Address("2001:db8::1")
 """The destination of packets that leave a mesh by its default route. The first address of `::/0` would be the sender's
 own."""
-IDLE_TIMEOUT = 60.0
+TIMEOUT = 60.0
+"""seconds that each step of the set-up may take."""
 SETTLED = 3.0
 """seconds for which everything has to be idle. Twice as long with several meshes, or if a host advertises a
 network."""
@@ -52,9 +54,9 @@ _log = logging.getLogger(__name__)
 
 
 class RealStage:
-    kind = "real"
-
-    def __init__(self, script: Script, nodes: int, patience: float, able: Abilities, logs: Path | None = None) -> None:
+    def __init__(
+        self, script: Script, nodes: int, patience: float, abilities: Abilities, logs: Path | None = None
+    ) -> None:
         """`patience` stretches the time limits of the stage itself. The logs of the daemons are written to the folder
         `logs`."""
         self._logs = logs
@@ -62,24 +64,21 @@ class RealStage:
         self._groups: dict[str, Group] = dict(script.names(nodes))
         self._nodes = nodes
         self._patience = patience
-        self._able = able
+        self._abilities = abilities
         self._reactor = Reactor()
         self._world: World | None = None
         self._idle_at = float("inf")
-        self._observer: Observer | None = None
-        self._actions = RealActions(self)
-        self._underlay: Underlay | None = None
+        self._observer: Observer
+        self._actions: RealActions
+        self.limits = limits(script, abilities)
         self.hosts: dict[str, RealHost] = {}
         self.views: dict[str, Views] = {}
-        self._founders: dict[str, RealHost] = {}
+        self._commands = MeshCommands(script, nodes, self, {name: group.role for name, group in self._groups.items()})
         slowest = max((group.latency for group in self._groups.values()), default=0.0)
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
-        sending = (self.packets.exchange, self._reactor.call, lambda: self.now, self.packets.patience)
+        sending = (self.packets.exchange, self._reactor.call, lambda: self.now, self.packets.timeout)
         self.traffic, self._loop_probes = Traffic(*sending), Traffic(*sending)
-
-    def limits(self, script: Script) -> list[Limit]:
-        return limits(script, self._able)
 
     @property
     def now(self) -> float:
@@ -92,17 +91,14 @@ class RealStage:
         self._world = World()
         self._make_hosts(self._world, observer)
         edges = dict.fromkeys(host.edge for host in self.hosts.values())
-        self._underlay = Underlay(self._world, edges, self._able.netem, needs_slow_links(self._script))
+        underlay = Underlay(self._world, edges, self._abilities.netem, needs_slow_links(self._script))
+        self._actions = RealActions(self.hosts, self.views, underlay)
+        MeshBuilder(self._script, self.hosts, self.views, self._wait).build(self._nodes)
         for host in self.hosts.values():
-            link = self.underlay.links.by_name[host.edge.link]
+            link = underlay.links.by_name[host.edge.link]
             link.delays["own"], link.losses["own"] = host.group.latency, host.group.loss
             link.without_udp = not host.group.udp
-        forming = MeshBuilder(self._script, self.hosts, self._wait)
-        forming.start_all()
-        for views in self.views.values():
-            views.begin()
-        self._founders = forming.form_meshes(self._nodes)
-        self.underlay.apply()
+        underlay.apply()
         for host in self.hosts.values():
             if host.group.begins is Begins.OFF:
                 host.lose_power()
@@ -111,11 +107,11 @@ class RealStage:
         self.packets.begin()
         if self._script.uses(e.NoLoop):
             pairs = tuple(permutations(self.hosts, 2))
-            self._loop_probes.begin(pairs[:: len(pairs) // MAX_LOOP_PROBES + 1], LOOP_PROBE_INTERVAL)
+            self._loop_probes.begin("all", pairs[:: len(pairs) // MAX_LOOP_PROBES + 1], LOOP_PROBE_INTERVAL)
         self._idle_at = time.monotonic()
 
     def _make_hosts(self, world: World, observer: Observer) -> None:
-        settings: dict[str, object] = {**self._script.settings, "backend": self._able.backend}
+        settings: dict[str, object] = {**self._script.settings, "backend": self._abilities.backend}
         if any(DEFAULT in group.advertises for group in self._script.hosts):
             settings["acceptDefaults"] = True
         uses, roams = self._script.uses, moves_peers(self._script)
@@ -133,42 +129,35 @@ class RealStage:
 
     def _wait_until_idle(self) -> None:
         routed = len(self._script.meshes) > 1 or self._script.has_exits
-        quiet = SETTLED * (2 if routed else 1)
-        since = time.monotonic()
-
-        def is_idle() -> bool:
-            nonlocal since
-            if self._why_not_idle():
-                since = time.monotonic()
-            return time.monotonic() >= since + quiet
-
-        end = time.monotonic() + IDLE_TIMEOUT * self._patience
-        while not is_idle():
-            if time.monotonic() > end:
-                what = f"{self._script.name} is not at rest {IDLE_TIMEOUT * self._patience:g} s after its start"
-                raise LocalError("never-at-rest", f"{what}: {self._why_not_idle()}", "see whether its meshes can work")
+        since = began = time.monotonic()
+        while time.monotonic() < since + SETTLED * (2 if routed else 1):
             self.run(0.2)
+            if why := self._why_not_idle():
+                since = time.monotonic()
+                if since > began + TIMEOUT * self._patience:
+                    what = f"{self._script.name} is not at rest {TIMEOUT * self._patience:g} s after its start: {why}"
+                    raise LocalError("never-at-rest", what, "see whether its meshes can work")
 
     def _why_not_idle(self) -> str:
         """Describes something that is not yet as it should be before the timeline begins. Empty if everything is."""
         off = {name for name, group in self._groups.items() if group.begins is Begins.OFF}
         for mesh in self._script.meshes:
             members = set(self._script.first_members(mesh, self._nodes))
-            known = set()
+            digests = set()
             for name in members - off:
-                seen = self.seen(name, mesh)
-                if seen is None or seen.leader is None:
+                view = self.seen(name, mesh)
+                if view is None or view.leader is None:
                     return f"{name} is not in {mesh}"
-                if set(self.members(name, mesh)) != members or seen.silent != off & members:
+                if set(self.members(name, mesh)) != members or view.silent != off & members:
                     return f"{name} has not found all others in {mesh}"
-                known.add(seen.knows)
-            if len(known) > 1:
-                return f"the members of {mesh} know {len(known)} different things"
+                digests.add(view.digest)
+            if len(digests) > 1:
+                return f"the members of {mesh} know {len(digests)} different things"
         return ""
 
-    def _wait(self, seconds: float, what: str, until: Callable[[], bool]) -> None:
+    def _wait(self, what: str, until: Callable[[], bool]) -> None:
         """Wait until a condition is true. Raises `LocalError` if that takes too long."""
-        limit = seconds * self._patience
+        limit = TIMEOUT * self._patience
         end = time.monotonic() + limit
         while not self._reactor.run(0.1, until):
             self._check_daemons()
@@ -181,7 +170,7 @@ class RealStage:
         """Let time pass. Raises `LocalError` if a daemon ends by itself."""
         self._reactor.run(seconds)
         self._check_daemons()
-        if self._observer is not None and self.now >= 0:
+        if self.now >= 0:
             for host in self.packets.hosts_with_loops():
                 self._observer.report_loop((host, "somewhere", host))
 
@@ -192,11 +181,19 @@ class RealStage:
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
     def do(self, act: PlannedAct) -> None:
-        self._actions.do(act)
+        (self._commands if isinstance(act.action, COMMAND_VERBS) else self._actions).do(act)
 
-    def notice(self, host: str, what: str) -> None:
-        if self._observer is not None:
-            self._observer.noticed(host, what)
+    def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
+        def answered(answer: Answer) -> None:
+            if isinstance(answer, Problem):
+                self.noticed(host, f"{command}: {answer.code}")
+            if on_result is not None:
+                on_result(None if isinstance(answer, Problem) else answer)
+
+        self.hosts[host].commands.ask(answered, command, **arguments)
+
+    def noticed(self, host: str, what: str) -> None:
+        self._observer.noticed(host, what)
 
     def close(self) -> None:
         """End the world, even if the logs cannot be written."""
@@ -205,9 +202,6 @@ class RealStage:
         except OSError as error:
             # The results of the run are worth more than the logs.
             _log.warning("cannot leave the logs of the daemons: %s", error)
-        for host in self.hosts.values():
-            if host.pinger is not None:
-                host.pinger.close()
         self._reactor.close()
         if self._world is not None:
             self._world.close()
@@ -218,20 +212,9 @@ class RealStage:
             for name, host in self.hosts.items():
                 (self._logs / f"{name}.log").write_text(host.log())
 
-    @property
-    def underlay(self) -> Underlay:
-        assert self._underlay is not None, "the stage is set up"
-        return self._underlay
-
-    def mesh(self, name: str) -> str:
-        return self._script.mesh(name)
-
-    def founder(self, mesh: str) -> RealHost:
-        return self._founders[self.mesh(mesh)]
-
     # Observations.
 
-    def seen(self, host: str, mesh: str) -> Seen | None:
+    def seen(self, host: str, mesh: str) -> DaemonView | None:
         return self.views[host].seen(mesh) if self.hosts[host].up else None
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
@@ -282,9 +265,6 @@ class RealStage:
         # Packets leave the mesh at the last host that answers, even if there is nothing behind it.
         return [replace(path, arrived=True) for path in self.packets.trace([(sender, target) for sender in senders])]
 
-    def longest_outage(self) -> tuple[float, str]:
-        return self.traffic.longest()
-
     def interfaces(self, host: str) -> int:
         return len(self.hosts[host].interfaces())
 
@@ -292,9 +272,9 @@ class RealStage:
         return max((views.deepest for views in self.views.values()), default=0)
 
     def largest_memory(self) -> float | None:
-        return max((host.largest for host in self.hosts.values()), default=None)
+        return max((host.peak_memory for host in self.hosts.values()), default=None)
 
-    def sent(self) -> Mapping[str, tuple[int, int]]:
+    def sent(self) -> dict[str, tuple[int, int]]:
         return {name: host.sent() for name, host in self.hosts.items()}
 
     def marks(self) -> tuple[str, ...]:

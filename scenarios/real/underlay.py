@@ -59,7 +59,6 @@ class Link:
 class Links:
     by_name: dict[str, Link]
     sides: tuple[frozenset[str], ...] = ()
-    """The sides of a partition."""
     blocked: set[tuple[str, str]] = field(default_factory=set)
     """Pairs of links between which nothing passes."""
     without_udp: set[tuple[str, str]] = field(default_factory=set)
@@ -154,9 +153,9 @@ class Underlay:
         # These rules drop nothing, so they are not loaded. The kernel may be unable to drop packets.
         self._rules = self.links.rules()
         self._slow: subprocess.Popen[bytes] | None = None
-        self._paces: dict[str, str] = {}
+        self._sent_delays: dict[str, str] = {}
         if slows and not netem:
-            self._slow = self._stand_between()
+            self._slow = self._start_slow_links()
 
     def apply(self) -> None:
         """Apply the state of `links`. Raises `LocalError`."""
@@ -173,13 +172,13 @@ class Underlay:
             self._doubled = self.links.duplicate
             self._run(self._world.run(["nft", self.links.doubling()]))
         for name, link in self.links.by_name.items() if self._slow is not None else ():
-            self._pace(name, f"{name} {link.delay} {self.links.reordered}\n")
+            self._set_delay(name, f"{name} {link.delay} {self.links.reordered}\n")
 
     def cut(self, name: str, state: Literal["up", "down"]) -> None:
         """Unplug a cable, or plug it in again."""
         self._run(self._world.run(["ip", "link", "set", name, state]))
 
-    def _stand_between(self) -> subprocess.Popen[bytes]:
+    def _start_slow_links(self) -> subprocess.Popen[bytes]:
         for name, host in self._hosts.items():
             near, far = f"near{host.number}", f"far{host.number}"
             self.links.ports[name] = far
@@ -197,10 +196,10 @@ class Underlay:
             raise LocalError("underlay-refused", "links cannot be slowed down", "play it where the kernel has netem")
         return slow
 
-    def _pace(self, name: str, line: str) -> None:
-        if self._slow is None or self._slow.stdin is None or self._paces.get(name) == line:
+    def _set_delay(self, name: str, line: str) -> None:
+        if self._slow is None or self._slow.stdin is None or self._sent_delays.get(name) == line:
             return
-        self._paces[name] = line
+        self._sent_delays[name] = line
         self._slow.stdin.write(line.encode())
         self._slow.stdin.flush()
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from scenarios.playing.stage import Observer, Seen
+from scenarios.playing.stage import DaemonView, Observer
 from scenarios.real.consoles import SILENT, Answer
 from scenarios.real.reactor import Reactor
 from scenarios.real.real_host import RealHost
@@ -47,8 +47,6 @@ class View:
 
 
 class Views:
-    """The views of one host."""
-
     def __init__(
         self, reactor: Reactor, host: RealHost, observer: Observer, patience: float, queues: bool = False
     ) -> None:
@@ -69,9 +67,6 @@ class Views:
         """By mesh: the members that the daemon thinks dead, according to its events."""
         self._stamp = 0.0
 
-    def begin(self) -> None:
-        self._poll()
-
     def forget(self) -> None:
         """Another daemon starts, so the views of the earlier one do not count."""
         self.by_mesh.clear()
@@ -81,20 +76,21 @@ class Views:
     def fresh(self) -> bool:
         return time.monotonic() < self.at + STALE * self._patience
 
-    def seen(self, mesh: str) -> Seen | None:
+    def seen(self, mesh: str) -> DaemonView | None:
         view = self.by_mesh.get(mesh)
         if view is None or not view.digest or not view.rows or not self.fresh:
             return None
-        return Seen((view.digest, tuple(sorted(view.rows))), view.silent(), view.leader())
+        return DaemonView((view.digest, tuple(sorted(view.rows))), view.silent(), view.leader())
 
     # A round of questions.
 
-    def _poll(self) -> None:
-        self._reactor.call(POLL_INTERVAL, self._poll)
+    def poll(self) -> None:
+        """Ask now, and from now on regularly."""
+        self._reactor.call(POLL_INTERVAL, self.poll)
         if self._host.daemon is None or not self._host.daemon.running:
             self.forget()
             return
-        self._host.measure()
+        self._host.update_peak_memory()
         if self._host.polling.busy:
             return
         self._stamp = time.monotonic()

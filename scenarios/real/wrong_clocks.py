@@ -13,9 +13,9 @@ import os
 import time
 from pathlib import Path
 
-LOOK = 0.05
+POLL_INTERVAL = 0.05
 """seconds between two reads of the file."""
-SITECUSTOMIZE = "from scenarios.real.wrong_clocks import mislead\n\nmislead({path!r})\n"
+SITECUSTOMIZE = "from scenarios.real.wrong_clocks import install\n\nmislead({path!r})\n"
 
 
 class WrongClocks:
@@ -23,7 +23,7 @@ class WrongClocks:
         self._path = path
         self._true_wall, self._true_monotonic = time.time, time.monotonic
         self._ahead, self._rate = 0.0, 1.0
-        self._since = self._counted = self._looked = self._true_monotonic()
+        self._since = self._counted = self._polled_at = self._true_monotonic()
         self._changed = -1
 
     def wall(self) -> float:
@@ -36,9 +36,9 @@ class WrongClocks:
 
     def _poll(self) -> None:
         now = self._true_monotonic()
-        if now < self._looked + LOOK:
+        if now < self._polled_at + POLL_INTERVAL:
             return
-        self._looked = now
+        self._polled_at = now
         try:
             changed = os.stat(self._path).st_mtime_ns
             if changed == self._changed:
@@ -51,7 +51,7 @@ class WrongClocks:
         self._changed, self._ahead, self._rate = changed, float(ahead), float(rate)
 
 
-def mislead(path: str) -> None:
+def install(path: str) -> None:
     clocks = WrongClocks(path)
     time.time, time.monotonic = clocks.wall, clocks.monotonic
     time.time_ns = lambda: round(clocks.wall() * 1e9)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise
 from math import ceil, floor
 
+from scenarios.playing.time_series import MeshSample
 from scenarios.reports.liveness_raster import delays
-from scenarios.reports.markup import number, seconds, tag, volume, words
-from scenarios.reports.run import MeshSample, RunData
+from scenarios.reports.markup import escaped, number, seconds, tag, volume
+from scenarios.reports.run import RunData
 from scenarios.reports.strips import LEFT, LONG, steps, strip, x_of
 
 RIBBON = 24
@@ -20,31 +22,31 @@ Point = tuple[float, float]
 def leaders(run: RunData) -> str:
     """A row for each mesh, with a bar for each time in which the same host leads."""
     ribbons = "".join(
-        _ribbon(run, mesh, row) for row, mesh in enumerate(run.meshes[:MOST_MESHES])
+        _ribbon(run, mesh, row) for row, mesh in enumerate(run.series.meshes[:MOST_MESHES])
     )  # fmt: skip
-    height = RIBBON * min(MOST_MESHES, len(run.meshes)) + 4
+    height = RIBBON * min(MOST_MESHES, len(run.series.meshes)) + 4
     return strip(run, "leaders", height, ribbons, "The leader of each mesh")
 
 
 def _ribbon(run: RunData, mesh: str, row: int) -> str:
     colours: dict[str, int] = {}
-    found = tag("text", words(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
+    found = tag("text", escaped(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
     for leader, begin, end in _terms(run, row):
         left, right = x_of(run, begin), x_of(run, end)
         name = leader or "nobody"
         kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
-        inside = tag("title", words(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
+        inside = tag("title", escaped(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
         inside += tag("rect", x=left, y=RIBBON * row + 3, width=max(1.0, right - left), height=RIBBON - 5, rx=4,
                       class_=kind)  # fmt: skip
         if right - left > 7 * len(name) + 8:
-            inside += tag("text", words(name), x=left + 8, y=RIBBON * row + 17.5, class_="reigns")
+            inside += tag("text", escaped(name), x=left + 8, y=RIBBON * row + 17.5, class_="reigns")
         found += tag("g", inside)
     return found
 
 
 def _terms(run: RunData, mesh: int) -> Iterable[tuple[str | None, float, float]]:
-    since, leader = 0.0, run.samples[0].meshes[mesh].leader
-    for sample in run.samples[1:]:
+    since, leader = 0.0, run.series.samples[0].meshes[mesh].leader
+    for sample in run.series.samples[1:]:
         if sample.meshes[mesh].leader != leader:
             yield leader, since, sample.at
             since, leader = sample.at, sample.meshes[mesh].leader
@@ -55,18 +57,22 @@ def alive(run: RunData) -> str:
     """How many members are up, and how many are thought alive by the members that are up."""
 
     def total(of: Callable[[MeshSample], int]) -> list[Point]:
-        return [(sample.at, float(sum(map(of, sample.meshes)))) for sample in run.samples]
+        return [(sample.at, float(sum(map(of, sample.meshes)))) for sample in run.series.samples]
 
-    up, least, most = total(lambda mesh: mesh.running), total(lambda mesh: mesh.least), total(lambda mesh: mesh.most)
+    up, least, most = (
+        total(lambda mesh: mesh.running),
+        total(lambda mesh: mesh.least_alive),
+        total(lambda mesh: mesh.most_alive),
+    )
     values = [value for line in (up, least, most) for _, value in line]
     low, high = min(values), max(values)
     # If most members are alive, the axis does not begin at 0. Then one lost member of a thousand can be seen.
     bottom = max(0.0, low - max(1.0, (high - low) * 0.25)) if low > high / 2 else 0.0
     scale = _Scale(run, bottom, high + max(0.5, (high - bottom) * 0.06))
     band = scale.path(most) + "L" + scale.path(list(reversed(least)))[1:] + "Z"
-    inside = scale.rules(lambda value: number(value))
+    inside = scale.rules(number)
     inside += tag("path", d=band, class_="band") + tag(
-        "path", d=scale.path(total(lambda mesh: mesh.middle)), class_="thought"
+        "path", d=scale.path(total(lambda mesh: mesh.median_alive)), class_="thought"
     )
     inside += tag("path", d=scale.stairs(up), class_="up")
     return strip(run, "alive", PLOT, inside, "How many members were up, and how many were thought alive")
@@ -74,11 +80,11 @@ def alive(run: RunData) -> str:
 
 def traffic(run: RunData) -> str:
     """Bytes and messages per second: of all hosts, of an average one, and of the one that sent most."""
-    lasted = [(one.at - before.at, one) for before, one in zip(run.samples, run.samples[1:], strict=False)]
+    lasted = [(one.at - before.at, one) for before, one in pairwise(run.series.samples)]
     lasted = [(took, one) for took, one in lasted if took > 0]
     if not lasted:
         return ""
-    hosts = max(1, len(run.hosts))
+    hosts = max(1, len(run.play.hosts))
     volumes = [(one.at, one.volume / took) for took, one in lasted]
     counts = [(one.at, one.messages / took) for took, one in lasted]
     busiest = [(one.at, float(one.busiest)) for _, one in lasted]
@@ -91,15 +97,20 @@ def traffic(run: RunData) -> str:
 
 
 def _amounts(
-    run: RunData, name: str, line: Sequence[Point], say: Callable[[float], str], what: str, other: Sequence[Point] = ()
+    run: RunData,
+    name: str,
+    line: Sequence[Point],
+    label: Callable[[float], str],
+    what: str,
+    other: Sequence[Point] = (),
 ) -> str:
     most = max(value for _, value in (*line, *other))
     scale = _Scale(run, 0.0, max(1.0, most * 1.08))
     area = f"M{x_of(run, line[0][0]):.1f} {PLOT}L{scale.path(line)[1:]}V{PLOT}Z"
-    inside = scale.rules(say) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
+    inside = scale.rules(label) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
     if other:
         inside += tag("path", d=scale.path(other), class_="busiest")
-    return tag("figcaption", words(what)) + strip(run, name, PLOT, inside, what)
+    return tag("figcaption", escaped(what)) + strip(run, name, PLOT, inside, what)
 
 
 class _Scale:
@@ -119,13 +130,13 @@ class _Scale:
         begun = f"M{x_of(self._run, first[0]):.1f} {self.y(first[1]):.1f}"
         return begun + "".join(f"H{x_of(self._run, at):.1f}V{self.y(value):.1f}" for at, value in others)
 
-    def rules(self, say: Callable[[float], str]) -> str:
+    def rules(self, label: Callable[[float], str]) -> str:
         step = steps(self._high - self._low, 4)[1]
         begin = ceil(self._low / step)
         values = [step * k for k in range(begin, floor(self._high / step) + 1) if self.y(step * k) > 6]
         return "".join(
             tag("line", x1=LEFT, x2=LEFT + LONG, y1=self.y(value), y2=self.y(value), class_="rule")
-            + tag("text", words(say(value)), x=LEFT - 8, y=self.y(value) + 4, class_="tick end")
+            + tag("text", escaped(label(value)), x=LEFT - 8, y=self.y(value) + 4, class_="tick end")
             for value in values
         )
 

@@ -22,7 +22,6 @@ OUTSIDE, ALIVE, KNOWN, UNKNOWN = 0, 1, 2, 2 + SHADES
 values after it: down, and known to so many eighths of the members. `UNKNOWN`: down, and known to nobody."""
 WRONG = UNKNOWN + 1
 """This and the seven values after it: up, but thought dead by so many eighths of the members."""
-VALUES = WRONG + SHADES
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,11 +33,10 @@ class Raster:
     """Hosts that have no row, because they were up all the time and nobody thought otherwise."""
 
 
-def raster(run: RunData, columns: int = COLUMNS) -> Raster:
-    minds = _Beliefs(run, columns)
-    rows = minds.rows()
+def raster(run: RunData) -> Raster:
+    rows = _Beliefs(run).rows()
     few = len(rows) <= MOST_NAMED
-    shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < columns}
+    shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < COLUMNS}
     quiet = len(rows) - len(shown)
     together = -(-len(shown) // MOST_ROWS) or 1
     names = list(shown)
@@ -50,13 +48,13 @@ def raster(run: RunData, columns: int = COLUMNS) -> Raster:
 class _Beliefs:
     """The beliefs of all hosts, followed through time."""
 
-    def __init__(self, run: RunData, columns: int) -> None:
+    def __init__(self, run: RunData) -> None:
         self._run = run
-        self._columns = columns
-        self._state = {site.name: site.state for site in run.before}
+        self._state = {host: sample.state for host, sample in run.series.before.items()}
+        before, after = run.series.before, run.series.after
         self._meshes = {
-            one.name: [run.meshes[index] for index in sorted({*one.meshes, *other.meshes})]
-            for one, other in zip(run.before, run.after, strict=True)
+            host: [run.series.meshes[index] for index in sorted({*before[host].meshes, *after[host].meshes})]
+            for host in before
         }
         self._running: Counter[str] = Counter()
         """By mesh: how many members are up."""
@@ -79,23 +77,23 @@ class _Beliefs:
         """The row of each host."""
         run = self._run
         moments = sorted(
-            [(at, 0, index) for index, (at, *_) in enumerate(run.turns)]
-            + [(at, 1, index) for index, (at, *_) in enumerate(run.changes)]
+            [(at, 0, index) for index, (at, *_) in enumerate(run.series.transitions)]
+            + [(at, 1, index) for index, (at, *_) in enumerate(run.play.observations.changes)]
         )
-        for host in run.hosts:
-            self._drawn[host] = bytearray(self._columns)
+        for host in run.play.hosts:
+            self._drawn[host] = bytearray(COLUMNS)
             self._since[host] = (self._value(host), 0)
         column, touched = 0, set[str]()
         for at, kind, index in moments:
-            now = min(self._columns - 1, int(at / run.span * self._columns))
+            now = min(COLUMNS - 1, int(at / run.span * COLUMNS))
             if now > column:
                 self._draw(touched, column)
                 touched.clear()
                 column = now
-            touched.update(self._turn(index) if kind == 0 else self._change(index))
+            touched.update(self._apply_transition(index) if kind == 0 else self._apply_change(index))
         self._draw(touched, column)
         for host, (value, since) in self._since.items():
-            self._drawn[host][since:] = bytes([value]) * (self._columns - since)
+            self._drawn[host][since:] = bytes([value]) * (COLUMNS - since)
         return {host: bytes(row) for host, row in self._drawn.items()}
 
     def _up(self, host: str) -> bool:
@@ -105,33 +103,33 @@ class _Beliefs:
         return [mesh for mesh in self._meshes[one] if mesh in self._meshes[other]]
 
     def _believe(self, host: str, gone: set[tuple[str, str]], back: set[tuple[str, str]]) -> None:
-        known = self._thinks[host]
-        for one in gone - known:
+        believed = self._thinks[host]
+        for one in gone - believed:
             self._dead[one[0]] += self._up(host)
-        for one in back & known:
+        for one in back & believed:
             self._dead[one[0]] -= self._up(host)
-        known |= gone
-        known -= back
+        believed |= gone
+        believed -= back
 
-    def _change(self, index: int) -> set[str]:
-        _, host, mesh, gone, back = self._run.changes[index]
+    def _apply_change(self, index: int) -> set[str]:
+        _, host, mesh, gone, back = self._run.play.observations.changes[index]
         self._believe(host, {(one, mesh) for one in gone}, {(one, mesh) for one in back})
         return {*gone, *back}
 
-    def _turn(self, index: int) -> set[str]:
-        _, host, state = self._run.turns[index]
+    def _apply_transition(self, index: int) -> set[str]:
+        _, host, state = self._run.series.transitions[index]
         was_up = self._up(host)
-        known = self._thinks[host]
+        believed = self._thinks[host]
         if was_up:
-            self._dead.subtract(one for one, _ in known)
+            self._dead.subtract(one for one, _ in believed)
             self._running.subtract(self._meshes[host])
         if self._state[host] in (HostState.DOWN.value, HostState.OFF.value):
-            known.clear()  # The daemon starts anew, so it thinks nobody dead yet.
+            believed.clear()  # The daemon starts anew, so it thinks nobody dead yet.
         self._state[host] = state
         if self._up(host):
-            self._dead.update(one for one, _ in known)
+            self._dead.update(one for one, _ in believed)
             self._running.update(self._meshes[host])
-        return {host, *(one for one, count in self._dead.items() if count > 0), *(one for one, _ in known)}
+        return {host, *(one for one, count in self._dead.items() if count > 0), *(one for one, _ in believed)}
 
     def _value(self, host: str) -> int:
         state = self._state[host]
@@ -166,12 +164,12 @@ def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
         states = _states_at(run, event.until)
         subjects = {host for host in event.hosts if states[host] in (HostState.DOWN.value, HostState.OFF.value)}
         end = min((other.at for other in run.events if other.at > event.until and other.verb == "start"
-                   and subjects & set(other.hosts)), default=run.seconds)  # fmt: skip
-        meshes = {site.name: {run.meshes[index] for index in site.meshes} for site in run.before}
-        up = Counter(mesh for host in run.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
+                   and subjects & set(other.hosts)), default=run.play.seconds)  # fmt: skip
+        meshes = {host: sample.meshes for host, sample in run.series.before.items()}
+        up = Counter(mesh for host in run.play.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
         pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])
         times: dict[tuple[str, str, str], float] = {}
-        for at, by, mesh, gone, _ in run.changes:
+        for at, by, mesh, gone, _ in run.play.observations.changes:
             if event.at <= at < end and states[by] == HostState.UP.value:
                 for host in subjects.intersection(gone):
                     times.setdefault((host, by, mesh), at - event.at)
@@ -181,6 +179,6 @@ def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
 
 
 def _states_at(run: RunData, at: float) -> Mapping[str, str]:
-    states = {site.name: site.state for site in run.before}
-    states.update((host, state) for when, host, state in run.turns if when <= at)
+    states = {host: sample.state for host, sample in run.series.before.items()}
+    states.update((host, state) for when, host, state in run.series.transitions if when <= at)
     return states

@@ -22,7 +22,7 @@ def tag(name: str, content: str = "", **attributes: object) -> str:
     return f"<{name}{attribute_text}>{content}</{name}>"
 
 
-def words(text: object) -> str:
+def escaped(text: object) -> str:
     """Plain text as markup, with its special characters escaped."""
     return escape(str(text))
 

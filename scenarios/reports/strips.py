@@ -3,12 +3,13 @@ hosts."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from math import floor, log10
 
-from scenarios.reports import liveness_raster
-from scenarios.reports.markup import Colour, picture, seconds, tag, words
+from scenarios.reports.liveness_raster import MOST_NAMED, Raster
+from scenarios.reports.markup import Colour, escaped, picture, seconds, tag
 from scenarios.reports.run import EventSpan, RunData
+from scenarios.script.model import group_of
 
 WIDE, LEFT, LONG = 1100, 122, 960
 """Lengths in every picture, in its own units: the width of the picture, the distance from its left edge to time 0, and
@@ -46,7 +47,7 @@ def strip(run: RunData, name: str, height: float, inside: str, title: str) -> st
     )
     return tag(
         "svg",
-        tag("title", words(title)) + lines + inside + _axis(run, height),
+        tag("title", escaped(title)) + lines + inside + _axis(run, height),
         viewBox=f"0 0 {WIDE} {height + 22:g}", role="img", class_=f"strip {name}", tabindex=0,
     )  # fmt: skip
 
@@ -60,11 +61,10 @@ def steps(largest: float, wanted: int) -> list[float]:
 
 
 def _axis(run: RunData, height: float) -> str:
-    ticks = [at for at in _times(run.span)]
     return tag("line", x1=LEFT, x2=LEFT + LONG, y1=height, y2=height, class_="axis") + "".join(
         tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=height, y2=height + 4, class_="axis")
-        + tag("text", words(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
-        for at in ticks
+        + tag("text", escaped(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
+        for at in _times(run.span)
     )
 
 
@@ -83,7 +83,7 @@ def faults(run: RunData) -> str:
     drawn = []
     left_out = 0
     for event in run.events:
-        text = _event_label(event, len(run.hosts))
+        text = _event_label(event, len(run.play.hosts))
         begin, end = x_of(run, event.at), x_of(run, event.until)
         wide = 14 + 6.7 * len(text)
         free = end + wide if end + wide < WIDE else max(end, begin + 8)
@@ -129,58 +129,52 @@ def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, t
     )
     right = end + wide < WIDE
     label = tag(
-        "text", words(text), x=(max(end, begin + 4) + 8) if right else begin - 11, y=middle + 4.2,
+        "text", escaped(text), x=(max(end, begin + 4) + 8) if right else begin - 11, y=middle + 4.2,
         class_="label" if right else "label end",
     )  # fmt: skip
     named = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
-    return tag("g", tag("title", words(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
+    return tag("g", tag("title", escaped(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
 
 
 # Beliefs.
 
 
-def knowledge(run: RunData) -> str:
-    seen = liveness_raster.raster(run)
-    if not seen.rows:
+def knowledge(run: RunData, raster: Raster) -> str:
+    if not raster.rows:
         return ""
-    least = 14.0 if len(seen.rows) <= liveness_raster.MOST_NAMED else 1.0
-    high = max(least, min(18.0, 420 / len(seen.rows)))
-    height = high * len(seen.rows)
+    least = 14.0 if len(raster.rows) <= MOST_NAMED else 1.0
+    high = max(least, min(18.0, 420 / len(raster.rows)))
+    height = high * len(raster.rows)
     images = "".join(
-        tag("image", href=picture(seen.rows, palette), x=LEFT, y=0, width=LONG, height=height,
+        tag("image", href=picture(raster.rows, palette), x=LEFT, y=0, width=LONG, height=height,
             preserveAspectRatio="none", class_=f"raster {scheme}")
         for scheme, palette in (("light", LIGHT), ("dark", DARK))
     )  # fmt: skip
     seams = "".join(
         tag("line", x1=LEFT, x2=LEFT + LONG, y1=high * row, y2=high * row, class_="seam")
-        for row in range(1, len(seen.rows))
+        for row in range(1, len(raster.rows))
         if high >= 6
     )
     if high >= 9:
         names = "".join(
-            tag("text", words(row[0]), x=LEFT - 8, y=high * (number + 0.5) + 4, class_="tick end")
-            for number, row in enumerate(seen.hosts)
+            tag("text", escaped(row[0]), x=LEFT - 8, y=high * (number + 0.5) + 4, class_="tick end")
+            for number, row in enumerate(raster.hosts)
         )
     else:
-        names = _groups(run, seen.hosts, high)
+        names = _groups(raster.hosts, high)
     title = "Who was up, and who was thought dead, by how many of those who should know"
     return strip(run, "minds", height, images + seams + names, title)
 
 
-def _groups(run: RunData, rows: Sequence[Iterable[str]], high: float) -> str:
+def _groups(rows: Sequence[Sequence[str]], high: float) -> str:
     """A bracket beside the rows of each group, with the name of the group if there is room."""
-    groups = {site.name: site.group for site in run.before}
-    named = [groups[next(iter(row))] for row in rows]
+    named = [group_of(row[0]) for row in rows]
     found, begin = "", 0
     for number in range(1, len(named) + 1):
         if number == len(named) or named[number] != named[begin]:
             top, bottom = high * begin + 1, high * number - 1
             found += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
             if bottom - top >= 9:
-                found += tag("text", words(named[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
+                found += tag("text", escaped(named[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
             begin = number
     return found
-
-
-def quiet_hosts(run: RunData) -> int:
-    return liveness_raster.raster(run, 240).quiet

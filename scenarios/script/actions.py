@@ -20,43 +20,33 @@ FOREVER = Seconds(0.0)
 AT_ONCE = Seconds(0.0)
 AWAY, AN_HOUR, BETWEEN_PACKETS = Seconds(1.0), Seconds(3600.0), Seconds(0.5)
 FLAP_DOWN, FLAP_UP = Seconds(2.0), Seconds(5.0)
-RULES = {True: "allow: [{from: all}]", False: "allow: []"}
-"""The texts of the rules that a script gives to a mesh, by whether they allow everything."""
 FOUNDER = Selection(())
 NO_JUMP, NO_DRIFT = Offset(0.0), Factor(1.0)
 
 
 @dataclass(frozen=True, slots=True)
-class Start:
-    """Starts the daemon with the disk that it had. A host that is off is switched on first."""
+class OfHosts:
+    """The fields of verbs that only name their hosts."""
 
     hosts: Hosts
     every: Every = AT_ONCE
 
 
-@dataclass(frozen=True, slots=True)
-class Stop:
+class Start(OfHosts):
+    """Starts the daemon with the disk that it had. A host that is off is switched on first."""
+
+
+class Stop(OfHosts):
     """Stops the daemon as a service manager does: it removes its interfaces. A paused daemon does so when it is
     resumed."""
 
-    hosts: Hosts
-    every: Every = AT_ONCE
 
-
-@dataclass(frozen=True, slots=True)
-class Kill:
+class Kill(OfHosts):
     """Kills the daemon like `kill -9`. Its host stays up, resets connections and refuses new ones. Its tunnels stay."""
 
-    hosts: Hosts
-    every: Every = AT_ONCE
 
-
-@dataclass(frozen=True, slots=True)
-class PowerOff:
+class PowerOff(OfHosts):
     """The host loses power without warning. Its disk stays."""
-
-    hosts: Hosts
-    every: Every = AT_ONCE
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,12 +58,8 @@ class Pause:
     every: Every = AT_ONCE
 
 
-@dataclass(frozen=True, slots=True)
-class Resume:
+class Resume(OfHosts):
     """Lets a paused daemon go on, like SIGCONT."""
-
-    hosts: Hosts
-    every: Every = AT_ONCE
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,21 +146,13 @@ class Flap:
     up: Annotated[Seconds, "how long it is up each time"] = FLAP_UP
 
 
-@dataclass(frozen=True, slots=True)
-class Roam:
+class Roam(OfHosts):
     """Gives the host another address. Its connections are lost. A peer announces its new address at once."""
 
-    hosts: Hosts
-    every: Every = AT_ONCE
 
-
-@dataclass(frozen=True, slots=True)
-class NatRebind:
+class NatRebind(OfHosts):
     """The NATs of these hosts (in groups with `nat: yes`) forget all mappings. Nothing reaches a host until it has sent
     something."""
-
-    hosts: Hosts
-    every: Every = AT_ONCE
 
 
 @dataclass(frozen=True, slots=True)

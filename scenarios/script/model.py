@@ -72,6 +72,11 @@ class Group:
     line: int = field(default=1, compare=False)
     """The line in the script."""
 
+    @property
+    def has_special_network(self) -> bool:
+        """Whether anything but an ordinary NAT restricts the packets of these hosts."""
+        return self.ports != "kept" or self.lan != "own" or self.firewall or not self.udp or self.families != "both"
+
 
 @dataclass(frozen=True, slots=True)
 class Event:
@@ -231,7 +236,6 @@ class Script:
         return {group.name: given[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:
-        """The name of each host, with its group."""
         counts = self.counts(nodes)
         for group in self.hosts:
             for number in range(1, counts[group.name] + 1):

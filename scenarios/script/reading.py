@@ -6,7 +6,7 @@ Only the nodes that YAML composes are used. Their scalars are text, which `value
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import replace
 from difflib import get_close_matches
 from pathlib import Path
@@ -170,7 +170,7 @@ class Reading(NodeReading):
         else:
             yield Event(line, action, label or verb, when, after, wait)
 
-    def _check(self, entry: tuple[int, Node], location: str, about: Mapping[str, str] | None = None) -> Check | None:
+    def _check(self, entry: tuple[int, Node], location: str, about: tuple[str, ...] = ()) -> Check | None:
         """Read a check: a word, or a mapping with one check and possibly the keys in `about`."""
         line, node = entry
         if isinstance(node, ScalarNode):
@@ -181,7 +181,7 @@ class Reading(NodeReading):
                 return None
             return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
-        entries = self._known(node, location, [*(about or ()), *CHECKS], "a check, or a mapping with one")
+        entries = self._known(node, location, [*about, *CHECKS], "a check, or a mapping with one")
         found = [check for check in CHECKS if check in entries]
         if len(found) != 1:
             if found or len(self.mistakes) == before:
@@ -203,13 +203,13 @@ class Reading(NodeReading):
 
     def _expectation(self, node: Node, when: When) -> Iterator[Expectation]:
         line = line_of(node)
-        about = ABOUT_EVENTUALLY if when is When.EVENTUALLY else {}
+        about = ABOUT_EVENTUALLY if when is When.EVENTUALLY else ()
         made = self._check((line, node), when.value, about)
         entries = self._entries(node, when.value, "") if isinstance(node, MappingNode) else {}
         within = self._seconds(entries, "within", 0.0) if about else Seconds(0.0)
         after = str(self._one(entries, "after", LABEL, "")) if about else ""
         if about and "within" not in entries and made is not None:
-            self.add_mistake(line, when.value, "has no `within`", f"{ABOUT_EVENTUALLY['within']}, like `within: 5 s`")
+            self.add_mistake(line, when.value, "has no `within`", "how long it may take, like `within: 5 s`")
         if made is not None:
             yield Expectation(line, when, made, _text(node), within, after)
 

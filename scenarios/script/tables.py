@@ -9,32 +9,13 @@ from functools import cache
 from ipaddress import IPv6Network
 from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
-from scenarios.script.model import LARGEST, REST, SETTINGS, Begins, GroupSize
-from scenarios.script.values import KINDS, SHARE_PATTERN, WHOLE, Count, Kind, Seconds, count, one_of, share
+from scenarios.script.model import REST, Begins, GroupSize
+from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, share
 from smeg.decoding import undecoded
 
-TOP = {
-    "name": "the name of the scenario; by default that of its file",
-    "about": "what it plays, in one sentence",
-    "nodes": "how many hosts there are, unless `--nodes` is given",
-    "hosts": "groups of hosts, by name",
-    "meshes": "which groups are in which mesh; by default all are in one mesh, `demo`",
-    "bridges": "which meshes a group bridges; its hosts are members of each",
-    "settings": f"settings of all daemons, durations with their units: {', '.join(SETTINGS)}",
-    "timeline": "what happens, in this order",
-    "expect": "what must hold",
-    "lasts": "how long the run goes on after the last event, at least",
-}
-ABOUT_EVENT = {
-    "at": "when it happens, counted from the moment at which the meshes are formed and quiet",
-    "after": "a check that must pass first",
-    "wait": "how long to wait after that, or after the previous event",
-    "as": "a name for this event; by default its verb, if no other event has the same",
-}
-ABOUT_EVENTUALLY = {
-    "within": "how long it may take",
-    "after": "the event from which the time counts, by its `as` or its verb; by default the last one",
-}
+TOP = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
+ABOUT_EVENT = ("at", "after", "wait", "as")
+ABOUT_EVENTUALLY = ("within", "after")
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,12 +67,7 @@ _KINDS: dict[object, Kind] = {
     **KINDS,
     Begins: replace(_BEGINS, read=lambda text: Begins(_BEGINS.read(text))),
     tuple[IPv6Network, ...]: replace(KINDS[IPv6Network], many=True),
-    GroupSize: Kind(
-        "a whole number, a percentage of all hosts, or rest",
-        _size,
-        rf"0*[1-9][0-9]*|{SHARE_PATTERN}|rest",
-        {**WHOLE, "minimum": 1, "maximum": LARGEST},
-    ),
+    GroupSize: Kind("a whole number, a percentage of all hosts, or rest", _size),
 }
 _NO_TEXT = re.compile(r"[\x00-\x08\x0b-\x1f\x7f\ud800-\udfff]")
 """Control characters and surrogates. YAML can contain them as escape sequences."""

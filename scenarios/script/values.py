@@ -1,4 +1,4 @@
-"""The kinds of values in a script: how each is written, checked, and described to an editor.
+"""The kinds of values in a script: how each is written and checked.
 
 A parser takes the text of one YAML scalar. It raises `ValueError`, which says what is wrong. Nothing here knows keys,
 lines, or the hosts of a script.
@@ -7,7 +7,7 @@ lines, or the hosts of a script.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from difflib import get_close_matches
 from ipaddress import IPv6Network
@@ -51,12 +51,8 @@ class Kind:
     """How values of one type are written."""
 
     expected: str
-    """A description of correct values, for messages and for the documentation."""
+    """A description of correct values, for messages."""
     read: Callable[[str], object]
-    pattern: str = ""
-    """A regular expression by which an editor can check the text. Empty if there is none."""
-    number: Mapping[str, Any] | None = None
-    """The schema of bare numbers, if these are accepted, too."""
     many: bool = False
     """Whether a list of values is accepted, too."""
     prose: bool = False
@@ -141,7 +137,7 @@ def one_of(*words: str) -> Kind:
             raise ValueError(f"{shown(text)} is none of these" + (f" (did you mean {near[0]}?)" if near else ""))
         return text
 
-    return Kind(f"one of {', '.join(words)}", read, "|".join(words))
+    return Kind(f"one of {', '.join(words)}", read)
 
 
 def by_word(union: object) -> dict[str, Any]:
@@ -149,28 +145,19 @@ def by_word(union: object) -> dict[str, Any]:
     return {re.sub("(?<=.)(?=[A-Z])", "-", kind.__name__).lower(): kind for kind in get_args(union)}
 
 
-DURATION_PATTERN = f"0|{notation.DURATION_PATTERN}"
-SHARE_PATTERN = r"0*(100(\.0{1,9})?|[0-9]{1,2}(\.[0-9]{1,9})?) *%"
-WHOLE = {"type": "integer", "minimum": 0, "maximum": MOST}
-ZERO = {"const": 0}
-"""The only duration that needs no unit."""
-LABEL = Kind("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name, NAME.pattern)
+LABEL = Kind("a name: 1 to 40 of a-z, 0-9 and -, a letter first, no - at the end", name)
 KINDS: dict[object, Kind] = {
-    Seconds: Kind(notation.DURATION_WORDS, seconds, DURATION_PATTERN, ZERO),
-    Offset: Kind(
-        f"{notation.DURATION_WORDS}, with - before it to go back", offset, f"(- *)?({DURATION_PATTERN})", ZERO
-    ),
-    Share: Kind("a percentage from 0 % to 100 %", share, SHARE_PATTERN),
-    Count: Kind(f"a whole number from 0 to {MOST}", count, r"[0-9]+", WHOLE),
-    Mebibytes: Kind(f"{notation.SIZE_WORDS}; a number alone is MiB", mebibytes, notation.SIZE_PATTERN, WHOLE),
-    Factor: Kind(
-        "a number from 0.1 to 1000", factor, r"[0-9]+(\.[0-9]+)?", {"type": "number", "minimum": 0.1, "maximum": 1000}
-    ),
-    MeshName: Kind("a mesh of this script", name, NAME.pattern),
-    EventName: Kind("an event of this script, by its `as` or its verb", name, NAME.pattern),
-    ProblemCode: Kind("the code of a problem, like second-daemon", name, NAME.pattern),
+    Seconds: Kind(notation.DURATION_WORDS, seconds),
+    Offset: Kind(f"{notation.DURATION_WORDS}, with - before it to go back", offset),
+    Share: Kind("a percentage from 0 % to 100 %", share),
+    Count: Kind(f"a whole number from 0 to {MOST}", count),
+    Mebibytes: Kind(f"{notation.SIZE_WORDS}; a number alone is MiB", mebibytes),
+    Factor: Kind("a number from 0.1 to 1000", factor),
+    MeshName: Kind("a mesh of this script", name),
+    EventName: Kind("an event of this script, by its `as` or its verb", name),
+    ProblemCode: Kind("the code of a problem, like second-daemon", name),
     IPv6Network: Kind("an IPv6 prefix", prefix),
-    bool: Kind("yes or no", notation.truth, notation.TRUTH_PATTERN),
+    bool: Kind("yes or no", notation.truth),
     Selection: Kind(f"{', '.join(FORMS)}, or a list of these", read_selector, many=True),
     Sides: Kind("a list of groups that are apart from each other, each written as hosts are", read_selector, many=True),
 }

@@ -118,14 +118,8 @@ def _percentage(share: float) -> str:
 def selector(one: Selector) -> str:
     """A selector as it is written in a script."""
     match one:
-        case s.Everyone():
-            return "everyone"
-        case s.Rest():
-            return "rest"
-        case s.Running():
-            return "running"
-        case s.Down():
-            return "down"
+        case s.Everyone() | s.Rest() | s.Running() | s.Down():
+            return type(one).__name__.lower()
         case s.Named(name):
             return name
         case s.Of(event):

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from scenarios.playing.director import Director
+from scenarios.playing.statuses import UNABLE
 from scenarios.playing.verdicts import Play, Verdict
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
@@ -18,7 +19,7 @@ from smeg.errors import LocalError
 
 DEFECTS = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")
 """Codes of errors that are not the fault of the script."""
-UNDOABLE = "cannot be done"
+IMPOSSIBLE_EVENT = "cannot be done"
 OF_THE_NETWORK = (a.Heal, a.Loss, a.Delay)
 """Verbs that have hosts, but usually affect all of them."""
 
@@ -43,7 +44,6 @@ class Outcome:
     """The length of the run in virtual time."""
     acts: Counter[str] = field(default_factory=Counter)
     """By verb: how many hosts it affected. An action on the network as a whole counts as one."""
-    trace: str = ""
     lines: frozenset[int] = frozenset()
     """The lines in the script of all expectations that failed."""
 
@@ -54,10 +54,10 @@ def attempt(case: Case, enough: Collection[str] = ()) -> Outcome:
     script = case.script
     check_hosts(script, case.nodes)
     stage = SimulatedStage(script, case.nodes, case.seed)
-    fatal = [limit for limit in stage.limits(script) if limit.fatal]
+    fatal = [limit for limit in stage.limits if limit.fatal]
     if fatal:
         hint = "leave out what is named above"
-        raise LocalError("beyond-this-world", f"the simulated world cannot do: {fatal[0].what}", hint)
+        raise LocalError(UNABLE, f"the simulated world cannot do: {fatal[0].what}", hint)
 
     def fails(verdict: Verdict) -> bool:
         return bool(enough) and not verdict.held and _kind(script, verdict) in enough
@@ -79,7 +79,7 @@ def attempt(case: Case, enough: Collection[str] = ()) -> Outcome:
     for verdict in failed:
         kinds.setdefault(_kind(script, verdict), f"{verdict.about}: {verdict.what}")
     lines = frozenset(verdict.line for verdict in failed)
-    return Outcome(kinds, done.seconds, _actions(script, done), done.trace, lines)
+    return Outcome(kinds, done.seconds, _actions(script, done), lines)
 
 
 def _defect(error: LocalError) -> str:
@@ -94,12 +94,12 @@ def _kind(script: Script, verdict: Verdict) -> str:
     """The kind of a failed verdict: the check, wherever it is in the script, or the event that was impossible."""
     checks = (one for one in script.expect if one.line == verdict.line and one.text in verdict.about)
     found = next((e.WORDS[type(one.check)] for one in checks if verdict.about.startswith(one.when.value)), None)
-    return found or f"{verdict.about} {UNDOABLE}"
+    return found or f"{verdict.about} {IMPOSSIBLE_EVENT}"
 
 
 def _actions(script: Script, done: Play) -> Counter[str]:
     counted: Counter[str] = Counter()
-    for one in done.done:
-        action = script.timeline[one.place].action
+    for one in done.events:
+        action = script.timeline[one.index].action
         counted[a.WORDS[type(action)]] += 1 if isinstance(action, OF_THE_NETWORK) else max(1, len(one.hosts))
     return counted

@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from scenarios.playing import run_record
-from scenarios.playing.run_record import MOST_SEED, prove_writable
+from scenarios.playing.run_record import MOST_SEED, check_writable
 from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, end, say
 from scenarios.script.files import find, legible
 from scenarios.script.model import LARGEST
@@ -19,8 +19,8 @@ from scenarios.script.reading import read
 from scenarios.script.writing import write
 from scenarios.searching.attempt import Case, attempt
 from scenarios.searching.drawing import draw
-from scenarios.searching.shrinking import Shrinking, story
-from scenarios.searching.soaking import ACCOUNT, Account, Bounds, load, soak
+from scenarios.searching.shrinking import Shrinker, header_comment
+from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
 from smeg.cli.parameters import Whole
 from smeg.errors import LocalError
 
@@ -80,7 +80,7 @@ def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None)
     path = out or Path(f"{first.script.name}-shrunk.yaml")
     if path.exists() and path.samefile(source):
         raise LocalError("own-script", f"{legible(path)} is the script itself", "name another file by --out")
-    run_record.prove_writable(path)
+    run_record.check_writable(path)
     for seed in range(first.seed, first.seed + seeds):
         case = replace(first, seed=seed)
         outcome = attempt(case)
@@ -92,12 +92,9 @@ def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None)
         raise LocalError("does-not-fail", f"{first.script.name} does not fail", hint)
     for words in outcome.failures.values():
         say(f"seed {case.seed}: {words}")
-    shrunk = Shrinking(case, outcome, attempt, tries, say).shrink()
-    text = write(shrunk.case.script, story(shrunk, case, path))
-    try:
-        run_record.put(path, text.encode())
-    except OSError as error:
-        raise LocalError("script-unwritable", f"cannot write {path}: {error}", "name another one by --out") from error
+    shrunk = Shrinker(case, outcome, attempt, tries, say).shrink()
+    text = write(shrunk.case.script, header_comment(shrunk, case, path))
+    run_record.write_file(path, text.encode(), "name another one by --out")
     small = shrunk.case
     size = f"{small.nodes} hosts, {len(small.script.timeline)} events, seed {small.seed}"
     click.echo(f"{legible(path)}: {size}, after {shrunk.runs} runs")
@@ -129,14 +126,14 @@ def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None)
 )
 def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path | None, tries: int) -> None:
     """Play random scenarios in the simulator to find failures."""
-    bounds = Bounds(minutes, hours, jobs, tries)
+    bounds = SoakLimits(minutes, hours, jobs, tries)
     end(lambda: _soak(seed, bounds, keep))
 
 
-def _soak(seed: int, bounds: Bounds, keep: Path | None) -> int:
-    account = load(keep, seed) if keep is not None else Account(seed, seed)
+def _soak(seed: int, bounds: SoakLimits, keep: Path | None) -> int:
+    account = load(keep, seed) if keep is not None else SoakState(seed, seed)
     if keep is not None:
-        prove_writable(keep / ACCOUNT)
+        check_writable(keep / ACCOUNT)
     began, before = time.monotonic(), account.scripts
     if before:
         say(f"continues with seed {account.following}: {account.hours:.1f} virtual hours so far")

@@ -1,21 +1,22 @@
 """Draws random scripts. The same seed always gives the same script, and the expectations of every drawn script must
 hold.
 
-A drawn script has a topology (`drawn_hosts`), faults that overlap (`drawn_faults`), and an end at which all faults are
+A drawn script has a topology, faults that overlap (`drawn_faults`), and an end at which all faults are
 over. After that, the meshes must recover completely.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import IPv6Network
+from itertools import pairwise
 from random import Random
 
-from scenarios.script.model import Begins, Script, group_of
+from scenarios.script.model import Begins, Group, Script, group_of
 from scenarios.script.reading import parse
-from scenarios.script.values import Seconds
+from scenarios.script.values import Seconds, Share
 from scenarios.script.writing import write
 from scenarios.searching.drawn_faults import Faults
-from scenarios.searching.drawn_hosts import BEHIND, draw_topology
 
 MENDED = "mended"
 WITH_PACKET_CHECKS = 0.5
@@ -24,6 +25,8 @@ RECOVERY_TIME = 25.0
 """seconds that the meshes have for their recovery after the end of all faults, in addition to five heartbeat
 intervals."""
 DEFAULT_INTERVAL = Seconds(5.0)
+BEHIND = IPv6Network("2001:db8:1::/48")
+Meshes = dict[str, tuple[str, ...]]
 
 
 def draw(seed: int) -> Script:
@@ -55,7 +58,6 @@ def _settings(chance: Random) -> dict[str, Seconds]:
 
 
 def _expected(topology: Script, faults: Faults, recovery: float, packets: bool) -> list[str]:
-    """The lines of the expectations."""
     changed = {group_of(name) for name in faults.left}
     stable = [group for group in topology.hosts if group.begins is not Begins.OUTSIDE and group.name not in changed]
     names = [group.name for group in stable]
@@ -78,3 +80,70 @@ def _expected(topology: Script, faults: Faults, recovery: float, packets: bool) 
     for when, checks in (("always", always), ("eventually", later), ("at-end", at_end)):
         lines += [f"  {when}:", *(f"  - {{{check}}}" for check in checks)] if checks else []
     return lines
+
+
+# Topologies: scripts with groups, meshes and bridges, but without events.
+
+
+def _script(groups: list[Group], meshes: Meshes | None = None, bridges: Meshes | None = None) -> Script:
+    """Without `meshes`, all groups are in one mesh."""
+    meshes = meshes or {"m": tuple(group.name for group in groups)}
+    nodes = sum(int(group.count) for group in groups)
+    return Script("drawn", "drawn at random", nodes, tuple(groups), meshes, bridges or {})
+
+
+def draw_topology(chance: Random) -> Script:
+    kinds = (_flat, _bridged, _chain, _exits)
+    (kind,) = chance.choices(kinds, (10, 5, 3, 3))
+    return kind(chance)
+
+
+def _flat(chance: Random) -> Script:
+    groups = [Group("peers", chance.randint(3, 10))]
+    if chance.random() < 0.6:
+        groups.append(_clients(chance, chance.randint(1, 4)))
+    if chance.random() < 0.3:
+        latency, loss = Seconds(chance.randint(5, 30) / 100), Share(chance.randint(0, 3) / 100)
+        groups.append(Group("far", chance.randint(1, 2), latency=latency, loss=loss))
+    if chance.random() < 0.2:
+        groups.append(Group("sleepers", chance.randint(1, 2), begins=Begins.OFF))
+    if chance.random() < 0.5:
+        groups.append(Group("guests", chance.randint(1, 3), begins=Begins.OUTSIDE))
+    return _script(groups)
+
+
+def _bridged(chance: Random) -> Script:
+    groups = [Group("left", chance.randint(2, 6)), Group("right", chance.randint(2, 5))]
+    meshes: Meshes = {"a": ("left",), "b": ("right",)}
+    if chance.random() < 0.4:
+        groups.append(_clients(chance, chance.randint(1, 3)))
+        meshes["a"] += ("clients",)
+    if chance.random() < 0.3:
+        groups.append(Group("guests", chance.randint(1, 2), begins=Begins.OUTSIDE))
+    groups.append(Group("edge", chance.randint(1, 3)))
+    return _script(groups, meshes, {"edge": ("a", "b")})
+
+
+def _chain(chance: Random) -> Script:
+    """Three or four meshes in a row, or in a ring."""
+    names = "abcd"[: chance.randint(3, 4)]
+    groups = [Group(f"in-{name}", chance.randint(1, 3)) for name in names]
+    meshes: Meshes = {name: (f"in-{name}",) for name in names}
+    pairs = list(pairwise(names))
+    if chance.random() < 0.5:
+        pairs.append((names[-1], names[0]))
+    bridges: Meshes = {f"from-{one}-to-{other}": (one, other) for one, other in pairs}
+    groups += [Group(name, chance.randint(1, 2)) for name in bridges]
+    return _script(groups, meshes, bridges)
+
+
+def _exits(chance: Random) -> Script:
+    groups = [Group("peers", chance.randint(3, 6)), Group("exits", 2, advertises=(BEHIND,))]
+    if chance.random() < 0.5:
+        groups.append(_clients(chance, chance.randint(1, 2)))
+    return _script(groups)
+
+
+def _clients(chance: Random, count: int) -> Group:
+    group = Group("clients", count, role="client", nat=True)
+    return replace(group, latency=Seconds(chance.randint(1, 10) / 100)) if chance.random() < 0.3 else group

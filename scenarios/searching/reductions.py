@@ -109,17 +109,8 @@ def _unless_empty(before: Script, after: Script) -> Script | None:
 # Sizes.
 
 
-def counted(script: Script, nodes: int) -> Script:
-    """The same script with a fixed number of hosts in each group: the number that the group has if there are `nodes` in
-    all."""
-    counts = script.counts(nodes)
-    hosts = tuple(replace(group, count=counts[group.name]) for group in script.hosts)
-    return replace(script, hosts=hosts, nodes=nodes)
-
-
 def sized(script: Script, sizes: dict[str, int]) -> Script:
-    """The script with other numbers of hosts in some groups. Each group must have a fixed number, as `counted` gives
-    it."""
+    """The script with other numbers of hosts in some groups. All groups must then have a fixed number."""
     hosts = tuple(replace(group, count=sizes.get(group.name, group.count)) for group in script.hosts)
     return replace(script, hosts=hosts, nodes=sum(int(group.count) for group in hosts))
 

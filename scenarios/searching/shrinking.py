@@ -15,7 +15,7 @@ from scenarios.script.model import SMALLEST, Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
 from scenarios.searching import reductions as r
-from scenarios.searching.attempt import Case, Outcome
+from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Case, Outcome
 from smeg.errors import LocalError
 
 OTHER_SEEDS = 8
@@ -23,7 +23,7 @@ OTHER_SEEDS = 8
 different."""
 Play = Callable[[Case, Collection[str]], Outcome]
 """Plays a case to its end, or until one of these checks has failed."""
-Tell = Callable[[str], None]
+Progress = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,21 +37,22 @@ class Shrunk:
     interrupted: bool
 
 
-class Shrinking:
-    def __init__(self, case: Case, outcome: Outcome, play: Play, tries: int, tell: Tell = lambda words: None) -> None:
+class Shrinker:
+    def __init__(
+        self, case: Case, outcome: Outcome, play: Play, tries: int, progress: Progress = lambda words: None
+    ) -> None:
         self._play = play
         self._tries = tries
-        self._tell = tell
+        self._progress = progress
         self._runs = 0
         self._kinds = frozenset([*outcome.failures][:1])
         """The first failure of the original run. A smaller script must have it, too. Other failures may be consequences
         of it, or may be independent."""
         self._before = frozenset(outcome.failures)
         # With fixed numbers of hosts instead of shares, the names and the random choices stay the same.
-        self._best = replace(case, script=r.counted(case.script, case.nodes))
+        self._best = replace(case, script=r.sized(case.script, case.script.counts(case.nodes)))
         self._outcome = outcome
-        self._known: set[tuple[str, int]] = set()
-        """The texts and seeds that were tried already."""
+        self._tried: set[tuple[str, int]] = set()
 
     def shrink(self) -> Shrunk:
         """Make the script smaller until no smaller version fails, all permitted runs are used, or the user presses
@@ -67,12 +68,12 @@ class Shrinking:
         self._try(r.only(self._best.script, self._kinds, self._outcome.lines))
         smaller = True
         # Remove hosts first. This makes each run cheaper, and does not shorten the time in which the run has to fail.
-        self._fewer_hosts(OTHER_SEEDS)
+        self._fewer_hosts()
         while smaller and self._runs < self._tries:
             before = self._best
             self._fewer_events()
             self._fewer_parts()
-            self._fewer_hosts(OTHER_SEEDS)
+            self._fewer_hosts()
             smaller = self._best != before
         self._smaller_seed()
 
@@ -82,9 +83,9 @@ class Shrinking:
         """Whether this script fails like the original one. If it does, it becomes the best one so far."""
         try:
             text = write(script)
-            if (text, seed) in self._known or self._runs >= self._tries:
+            if (text, seed) in self._tried or self._runs >= self._tries:
                 return False
-            self._known.add((text, seed))
+            self._tried.add((text, seed))
             read = parse(text, f"{script.name}.yaml")
             if not r.undoes_as_much(self._best.script, read):
                 return False
@@ -96,10 +97,10 @@ class Shrinking:
             # A script that cannot be read or played is not a smaller version.
             return False
         new = outcome.failures.keys() - self._before
-        if not self._kinds & outcome.failures.keys() or any(kind.endswith("cannot be done") for kind in new):
+        if not self._kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
             return False
         self._best, self._outcome = case, outcome
-        self._tell(
+        self._progress(
             f"{self._runs} runs: {case.nodes} hosts, {len(read.timeline)} events, seed {seed}: "
             f"{next(iter(outcome.failures))}"
         )
@@ -132,22 +133,17 @@ class Shrinking:
             if any(group.name == one.name for one in self._best.script.hosts):
                 self._try(r.without_group(self._best.script, group.name))
 
-    def _fewer_hosts(self, others: int) -> None:
-        for group in sorted(self._best.script.hosts, key=lambda group: -_count(group.count)):
-            size = _count(group.count)
-            for fewer in _fewer(size):
+    def _fewer_hosts(self) -> None:
+        for group in sorted(self._best.script.hosts, key=lambda group: -int(group.count)):
+            for fewer in _fewer(int(group.count)):
                 script = r.sized(self._best.script, {group.name: fewer})
-                if script.nodes >= SMALLEST and self._try(script, others):
+                if script.nodes >= SMALLEST and self._try(script, OTHER_SEEDS):
                     break
 
     def _smaller_seed(self) -> None:
         for seed in range(1, min(self._best.seed, OTHER_SEEDS + 1)):
             if self._fails(self._best.script, seed):
                 return
-
-
-def _count(count: object) -> int:
-    return count if isinstance(count, int) else 0
 
 
 def _fewer(size: int) -> Iterator[int]:
@@ -166,7 +162,7 @@ def _parts(count: int, parts: int) -> Iterator[range]:
         yield range(edges[number], edges[number + 1])
 
 
-def story(shrunk: Shrunk, first: Case, path: Path) -> list[str]:
+def header_comment(shrunk: Shrunk, first: Case, path: Path) -> list[str]:
     """The comment for the file of a shrunk script, as lines: how it was shrunk, how it fails, and how to repeat
     this."""
     case = shrunk.case

@@ -6,22 +6,24 @@ The folder of a soak also has an account of everything that was played, so that 
 
 from __future__ import annotations
 
+import multiprocessing
+import os
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
-from concurrent.futures import Executor, Future
+from concurrent.futures import Executor, Future, ProcessPoolExecutor
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from threading import Thread
 from typing import Any
 
 import orjson
 
-from scenarios.playing.run_record import put
+from scenarios.playing.run_record import write_file
 from scenarios.script.writing import write
 from scenarios.searching.attempt import Case, Outcome, attempt
 from scenarios.searching.drawing import draw
-from scenarios.searching.process_pool import process_pool
-from scenarios.searching.shrinking import Shrinking, story
+from scenarios.searching.shrinking import Shrinker, header_comment
 from smeg import __version__
 from smeg.errors import LocalError
 
@@ -35,11 +37,10 @@ AHEAD = 2
 """scripts that wait for each process."""
 PROGRESS = 20.0
 """seconds between two lines of progress."""
-Tell = Callable[[str], None]
 
 
 @dataclass(slots=True)
-class Account:
+class SoakState:
     """The results of a soak so far."""
 
     first: int
@@ -75,9 +76,7 @@ class Account:
 
 
 @dataclass(frozen=True, slots=True)
-class Bounds:
-    """The limits of a soak."""
-
+class SoakLimits:
     minutes: float
     """The limit of real time."""
     hours: float
@@ -88,7 +87,6 @@ class Bounds:
 
 
 def play_drawn(seed: int) -> Outcome:
-    """Draw and play the script of a seed."""
     script = draw(seed)
     return attempt(Case(script, script.nodes, seed))
 
@@ -97,11 +95,11 @@ def shrink_drawn(seed: int, tries: int) -> str:
     """The smallest version of a seed's script that still fails, as YAML text."""
     script = draw(seed)
     first = Case(script, script.nodes, seed)
-    shrunk = Shrinking(first, attempt(first), attempt, tries).shrink()
-    return write(shrunk.case.script, story(shrunk, first, Path(f"drawn-{seed}-shrunk.yaml")))
+    shrunk = Shrinker(first, attempt(first), attempt, tries).shrink()
+    return write(shrunk.case.script, header_comment(shrunk, first, Path(f"drawn-{seed}-shrunk.yaml")))
 
 
-def soak(account: Account, bounds: Bounds, keep: Path | None, tell: Tell) -> None:
+def soak(account: SoakState, bounds: SoakLimits, keep: Path | None, progress: Callable[[str], None]) -> None:
     """Play scripts until a limit is reached. `account` is complete at every moment. It is also saved in the folder
     `keep` if there is one.
 
@@ -109,24 +107,38 @@ def soak(account: Account, bounds: Bounds, keep: Path | None, tell: Tell) -> Non
     """
     end = time.monotonic() + bounds.minutes * 60
     reported_at = time.monotonic()
-    with process_pool(bounds.jobs) as pool:
+    with ProcessPoolExecutor(bounds.jobs, multiprocessing.get_context("spawn"), _end_with_parent) as pool:
         try:
             for seed, outcome in _outcomes(pool, account, bounds, end):
                 account.add(seed, outcome)
                 if outcome.failures:
-                    tell(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
+                    progress(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
                     if keep is not None and str(seed) in account.failed:
                         _keep(keep, seed, outcome, pool.submit(shrink_drawn, seed, bounds.tries).result())
                 if keep is not None:
                     save(account, keep)
                 if time.monotonic() > reported_at + PROGRESS:
                     reported_at = time.monotonic()
-                    tell(f"{account.hours:.1f} virtual hours, {account.scripts} scripts, {len(account.failed)} failed")
+                    progress(
+                        f"{account.hours:.1f} virtual hours, {account.scripts} scripts, {len(account.failed)} failed"
+                    )
         finally:
             pool.shutdown(cancel_futures=True)
 
 
-def _outcomes(pool: Executor, account: Account, bounds: Bounds, end: float) -> Iterator[tuple[int, Outcome]]:
+def _end_with_parent() -> None:
+    """Otherwise, the processes of a pool would wait for ever after their parent was killed."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None, "it was started by one"
+
+    def wait() -> None:
+        parent.join()
+        os._exit(1)
+
+    Thread(target=wait, daemon=True).start()
+
+
+def _outcomes(pool: Executor, account: SoakState, bounds: SoakLimits, end: float) -> Iterator[tuple[int, Outcome]]:
     """The outcomes in the order of their seeds."""
     waiting: deque[tuple[int, Future[Outcome]]] = deque()
     seed = account.following
@@ -143,31 +155,31 @@ def _outcomes(pool: Executor, account: Account, bounds: Bounds, end: float) -> I
 
 def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
     text = write(draw(seed), [f"It fails with --seed {seed}:", *(f"  {words}" for words in outcome.failures.values())])
-    _write(folder / f"drawn-{seed}.yaml", text.encode())
-    _write(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
+    write_file(folder / f"drawn-{seed}.yaml", text.encode())
+    write_file(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
 
 
 # The account on disk.
 
 
-def save(account: Account, folder: Path) -> None:
+def save(account: SoakState, folder: Path) -> None:
     fields = {"form": FORM, "version": __version__, **asdict(account)}
     fields["deeds"] = fields.pop("acts")
-    _write(folder / ACCOUNT, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
+    write_file(folder / ACCOUNT, orjson.dumps(fields, option=orjson.OPT_INDENT_2))
 
 
-def load(folder: Path, first: int) -> Account:
+def load(folder: Path, first: int) -> SoakState:
     """The account in a folder, or a new one that begins with the seed `first`. Raises `LocalError` if the file is not
     an account."""
     path = folder / ACCOUNT
     if not path.exists():
-        return Account(first, first)
+        return SoakState(first, first)
     try:
         fields: dict[str, Any] = orjson.loads(path.read_bytes())
         if fields.pop("form") != FORM:
             raise ValueError("another form")
         fields.pop("version")
-        account = Account(acts=fields.pop("deeds"), **fields)
+        account = SoakState(acts=fields.pop("deeds"), **fields)
         _check(account)
     except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
         hint = "name another folder, or remove the file"
@@ -175,17 +187,10 @@ def load(folder: Path, first: int) -> Account:
     return account
 
 
-def _check(account: Account) -> None:
+def _check(account: SoakState) -> None:
     """Raises `ValueError` or `TypeError`."""
     numbers = (account.first, account.following, account.scripts, account.unkept, *account.acts.values())
     if not all(isinstance(number, int) and number >= 0 for number in numbers) or not account.seconds >= 0:
         raise ValueError("a number is wrong")
     if not all(isinstance(failure, dict) for failure in account.failed.values()):
         raise TypeError("a failure is no mapping")
-
-
-def _write(path: Path, content: bytes) -> None:
-    try:
-        put(path, content)
-    except OSError as error:
-        raise LocalError("folder-unwritable", f"cannot write {path}: {error}", "name another folder") from error

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from random import Random
 
-from actors.address import ActorKind, Address
+from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
 from scenarios.simulated.mesh_documents import GOSSIP_PORT
@@ -19,12 +19,18 @@ from smeg.errors import RemoteError
 from smeg.membership.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import RoundTrip
+from smeg.wire import Word, pack
 
-HEARTBEAT = m.Channel.HEARTBEAT
 SILENT_AFTER = 2.0
 """seconds after which no answer is expected any more from a host that was dialled."""
 DIAL_AGAIN = (1.0, 2.0)
 """seconds between two attempts to dial a host whose daemon is down."""
+UNKNOWN_FIELDS: Mapping[str, str] = {"later": "what nobody knows"}
+"""Fields in the record of a later version."""
+UNKNOWN_WORD = b"~\x00\x05later"
+UNKNOWN_DOCUMENT = bytes(64) + b'{"kind":"later","mesh":"any"}'
+UNKNOWN_EVERY = 20
+"""messages of a later version, the last of which is followed by an unknown one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,8 +50,6 @@ class Measured:
 
 @dataclass(frozen=True, slots=True)
 class Dialled:
-    """The result of dialling a host."""
-
     curve: bytes
     state: State
 
@@ -67,13 +71,7 @@ class LinesChanged:
 class SimulatedGossip(Actor):
     role = ActorKind.GOSSIP
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        network: Network,
-        station: Station,
-        *addresses: str,
-    ) -> None:
+    def __init__(self, runtime: Runtime, network: Network, station: Station, *addresses: str) -> None:
         super().__init__(runtime)
         self._network = network
         self._station = station
@@ -81,20 +79,16 @@ class SimulatedGossip(Actor):
         self._switchboard = Switchboard()
         self._times = LineTimes(self._switchboard)
         self._random: Random = runtime.random(self.name)
-        self._lines: dict[str, dict[NodeKey, tuple[Station, bool] | None]] = {}
+        self._targets: dict[str, dict[NodeKey, tuple[Station, bool] | None]] = {}
         """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""
         self._senders: dict[str, dict[bytes, NodeKey]] = {}
         """By mesh: the members from which the switchboard has accepted messages, by their CURVE keys."""
-        self._listeners: tuple[object, dict[str, tuple[Address, ...]]] = (None, {})
-        """A directory, and the actors that get the messages of the heartbeat channel according to it, by mesh."""
         self._watched: dict[str, m.Watched] = {}
         self._by_tcp: dict[str, dict[NodeKey, str]] = {}
         """By mesh: the members to which WireGuard is to send over a gossip connection, and the names of their hosts."""
         self._reported: dict[str, m.TcpTunnels] = {}
         self._moves = 0
-        self._ends: set[Station] = set()
-        """The stations of the watched members."""
-        self.dropped = 0
+        self._watched_stations: set[Station] = set()
 
     def begin(self, now: float) -> Iterable[Message]:
         self._network.listen(self._station, self)
@@ -118,7 +112,7 @@ class SimulatedGossip(Actor):
                     self._network.send(self._station, target, message.mesh, message.channel, message.payload)
             case m.MembersChanged():
                 self._switchboard.members_changed(message)
-                self._lines.clear()
+                self._targets.clear()
                 self._senders.clear()
                 self._times.members_changed()
                 return self._times.changes()
@@ -127,7 +121,7 @@ class SimulatedGossip(Actor):
                 return self._times.changes()
             case m.MeshStopped():
                 self._switchboard.mesh_stopped(message.mesh)
-                self._lines.clear()
+                self._targets.clear()
                 self._senders.clear()
                 self._watched.pop(message.mesh, None)
                 self._watch()
@@ -148,7 +142,7 @@ class SimulatedGossip(Actor):
             case LinesChanged(mesh):
                 return self._report_tcp_tunnels(mesh)
             case Reset():
-                self._station.heard.pop(message.curve, None)
+                self._station.connections.pop(message.curve, None)
                 self._dial(message.curve)
             case Moved(addresses):
                 self._moves += 1
@@ -162,7 +156,7 @@ class SimulatedGossip(Actor):
     def _open_tcp_tunnels(self, message: m.PathsChanged) -> None:
         mesh, own = message.mesh, self._station.name
         before = self._by_tcp.get(mesh, {})
-        lines = {key: self._line(mesh, key) for key in message.by_tcp}
+        lines = {key: self._target(mesh, key) for key in message.by_tcp}
         self._by_tcp[mesh] = now = {key: line[0].name for key, line in lines.items() if line is not None}
         for other in set(before.values()) - set(now.values()):
             self._network.tcp.close(Line(mesh, own, other))
@@ -188,16 +182,14 @@ class SimulatedGossip(Actor):
     # Sending and receiving.
 
     def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
-        lines = self._lines.setdefault(mesh, {})
+        lines = self._targets.setdefault(mesh, {})
         if to not in lines or self._network.endpoints_change:
-            lines[to] = self._line(mesh, to)
+            lines[to] = self._target(mesh, to)
         line = lines[to]
-        if line is None or not (line[1] or self._station.heard.get(line[0].curve) == line[0].starts):
-            self.dropped += 1
-            return
-        self._network.send(self._station, line[0], mesh, channel, payload)
+        if line is not None and (line[1] or self._station.is_connected(line[0])):
+            self._network.send(self._station, line[0], mesh, channel, payload)
 
-    def _line(self, mesh: str, to: NodeKey) -> tuple[Station, bool] | None:
+    def _target(self, mesh: str, to: NodeKey) -> tuple[Station, bool] | None:
         try:
             line = self._switchboard.member(mesh, to)
         except RemoteError:
@@ -216,27 +208,12 @@ class SimulatedGossip(Actor):
             try:
                 received = self._switchboard.receive(curve, mesh, channel.value, payload)
             except RemoteError:
-                self.dropped += 1
                 return
             if received.sender is not None:
                 known[curve] = received.sender
         else:
             received = m.Received(mesh, channel, sender, curve, payload)
-        directory = self._directory
-        if directory is None:
-            return
-        if channel is not HEARTBEAT:
-            for address in directory.addresses(received):
-                address.tell(received)
-            return
-        # Nearly every message is a heartbeat.
-        if self._listeners[0] is not directory:
-            self._listeners = (directory, {})
-        listeners = self._listeners[1].get(mesh)
-        if listeners is None:
-            listeners = self._listeners[1][mesh] = directory.addresses(received)
-        for address in listeners:
-            address.tell(received)
+        self.emit((received,))
 
     # Watched connections.
 
@@ -252,20 +229,20 @@ class SimulatedGossip(Actor):
         ends: set[Station] = set()
         for mesh, watched in self._watched.items():
             for key in watched.members:
-                line = self._line(mesh, key)
+                line = self._target(mesh, key)
                 if line is not None and line[1]:
                     ends.add(line[0])
-        for station in self._ends - ends:
+        for station in self._watched_stations - ends:
             station.watchers.pop(self._station.name, None)
-        for station in ends - self._ends:
+        for station in ends - self._watched_stations:
             station.watchers[self._station.name] = self
-        self._ends = ends
+        self._watched_stations = ends
 
     def _dial(self, curve: bytes) -> None:
         """Dial a watched member, and handle the result after the time that this takes."""
         endpoints = self._switchboard.endpoints_of(curve)
         target = self._network.find(curve, endpoints, self._station)
-        if target is None or target not in self._ends:
+        if target is None or target not in self._watched_stations:
             return
         state = self._network.probe(self._station, curve, endpoints)
         wait = SILENT_AFTER if state is State.OFF else self._network.latency() + self._network.latency()
@@ -273,17 +250,30 @@ class SimulatedGossip(Actor):
 
     def _dialled(self, message: Dialled) -> list[Message]:
         target = self._network.find(message.curve, self._switchboard.endpoints_of(message.curve), self._station)
-        if target not in self._ends or message.state is State.LISTENING:
+        if target not in self._watched_stations or message.state is State.LISTENING:
             return []
         if message.state is State.REFUSING:
             self._later(self._random.uniform(*DIAL_AGAIN), Reset(message.curve))
         kind = m.LinkRefused if message.state is State.REFUSING else m.LinkSilent
-        found: list[Message] = []
-        for mesh, key in self._switchboard.members_with(message.curve):
-            if mesh in self._watched and key in self._watched[mesh].members:
-                found.append(kind(mesh, key))
-        return found
+        members = self._switchboard.members_with(message.curve)
+        return [
+            kind(mesh, key) for mesh, key in members if mesh in self._watched and key in self._watched[mesh].members
+        ]
 
     def _later(self, wait: float, message: Message) -> None:
         runtime = self._network.runtime
         runtime.call(runtime.time + wait, self.address.tell, message)
+
+
+class LaterGossip(SimulatedGossip):
+    """The Gossip actor of a later version. It also sends words and documents that others do not know."""
+
+    _sent = 0
+
+    def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
+        super()._send(mesh, channel, to, payload)
+        self._sent += 1
+        if self._sent % UNKNOWN_EVERY == 0:
+            unknown = pack(Word.DOCUMENTS, [UNKNOWN_DOCUMENT]) if self._sent % (2 * UNKNOWN_EVERY) else UNKNOWN_WORD
+            super()._send(mesh, m.Channel.MEMBERSHIP, to, unknown)
+            super()._send(mesh, m.Channel.HEARTBEAT, to, UNKNOWN_WORD)

@@ -6,45 +6,48 @@ NAT sends nothing back to hosts behind itself. A firewall does the same without 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
 from actors.device_port import WireGuardPort
+from scenarios.script.model import Group
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.device.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
 from smeg.documents.endpoints import Endpoint
 from smeg.messages.paths import LOCALHOST
 
-MAPPED = 120.0
+MAPPING_TIMEOUT = 120.0
 """seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
 KNOCKS_FROM = 61000
 """The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
-FIRST_DRAWN = 32768
+FIRST_RANDOM_PORT = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
+HOMES = 3
+"""The number of private networks for hosts with a NAT of their own. As in real life, many of them have the same one."""
 
 
 @dataclass(slots=True)
-class Gate:
+class Firewall:
     """Lets in only answers."""
 
     asked: dict[tuple[int, Endpoint], float] = field(default_factory=dict)
     """By outer port and remote endpoint: when a packet last passed."""
 
-    def ask(self, port: int, whom: Endpoint, now: float) -> None:
-        self.asked[port, whom] = now
+    def let_out(self, port: int, remote: Endpoint, now: float) -> None:
+        self.asked[port, remote] = now
 
-    def answers(self, port: int, whom: Endpoint, now: float) -> bool:
+    def lets_in(self, port: int, remote: Endpoint, now: float) -> bool:
         """Whether a packet gets in. If it does, the path stays open."""
-        if now - self.asked.get((port, whom), -MAPPED) >= MAPPED:
+        if now - self.asked.get((port, remote), -MAPPING_TIMEOUT) >= MAPPING_TIMEOUT:
             return False
-        self.asked[port, whom] = now
+        self.asked[port, remote] = now
         return True
 
 
 @dataclass(slots=True)
-class Nat(Gate):
+class Nat(Firewall):
     """A router with NAT, and the hosts behind it."""
 
     outside: str = ""
@@ -61,7 +64,7 @@ class Nat(Gate):
         """The outer port from which a host's packets come."""
         mapping = (site.name, own, None if self.keeps_ports else to)
         if mapping not in self.ports:
-            free = own if self.keeps_ports and own not in self.holders else FIRST_DRAWN + 7 * len(self.holders)
+            free = own if self.keeps_ports and own not in self.holders else FIRST_RANDOM_PORT + 7 * len(self.holders)
             self.ports[mapping] = free
             self.holders[free] = site, own
         return self.ports[mapping]
@@ -82,9 +85,9 @@ class Site:
     """Its own addresses, at most one of each family."""
     nat: Nat | None = None
     """The NAT for its IPv4 packets."""
-    firewall: Gate | None = None
+    firewall: Firewall | None = None
     udp: bool = True
-    talked: set[IPv6Address] = field(default_factory=set)
+    recent_addresses: set[IPv6Address] = field(default_factory=set)
     """The addresses in packets through its tunnels, since this was last read."""
 
     def address(self, like: str) -> str | None:
@@ -94,6 +97,26 @@ class Site:
     def meets(self, other: Site) -> bool:
         """Whether the two have an address family in common."""
         return any(other.address(one) is not None for one in self.addresses)
+
+
+def make_sites(groups: Mapping[str, Group]) -> dict[str, Site]:
+    """Put the hosts of a script behind NATs and firewalls, as their groups say."""
+    sites: dict[str, Site] = {}
+    shared: dict[str, Nat] = {}
+    for number, (name, group) in enumerate(groups.items(), 1):
+        four, six = str(IPv4Address("10.0.0.0") + number), f"2001:db8:1::{number:x}"
+        nat = None
+        if group.nat:
+            nat = shared.get(group.name) or Nat(outside=four, keeps_ports=group.ports == "kept")
+            if group.lan == "shared":
+                shared[group.name] = nat
+            four = f"192.168.{len(shared) + HOMES if group.lan == 'shared' else number % HOMES}.{2 + len(nat.inside)}"
+        # A host behind a NAT has no IPv6, unless it has nothing else.
+        addresses = {"ipv4": (four,), "ipv6": (six,), "both": (four,) if group.nat else (four, six)}[group.families]
+        sites[name] = Site(name, addresses, nat, Firewall() if group.firewall else None, group.udp)
+        if nat is not None:
+            nat.inside[four] = sites[name]
+    return sites
 
 
 class Internet:
@@ -113,9 +136,9 @@ class Internet:
         self.ports: dict[tuple[str, int], SimulatedPort] = {}
         self.blocked: set[frozenset[str]] = set()
         """Pairs of hosts between which UDP is blocked."""
-        self.settle()
+        self.index_addresses()
 
-    def settle(self) -> None:
+    def index_addresses(self) -> None:
         """Look up all addresses again, because a host or a NAT has a new one."""
         sites = self.sites.values()
         self._sites_by_address = {
@@ -138,9 +161,9 @@ class Internet:
             return self._arrive(site, nat.inside[to.host], to.port, source)
         if nat is not None:
             source = Endpoint(nat.outside, nat.port(site, port, to))
-            nat.ask(source.port, to, now)
+            nat.let_out(source.port, to, now)
         if site.firewall is not None:
-            site.firewall.ask(port, to, now)
+            site.firewall.let_out(port, to, now)
         other = self._sites_by_address.get(to.host)
         return self._enter(site, to, source, now) if other is None else self._arrive(site, other, to.port, source)
 
@@ -154,24 +177,15 @@ class Internet:
     def _enter(self, site: Site, to: Endpoint, source: Endpoint, now: float) -> tuple[str, int, Endpoint] | None:
         """Like `send`, for a packet to a NAT, if there is one at this address."""
         nat = self._nats.get(to.host)
-        if nat is None or nat is site.nat or not nat.answers(to.port, source, now):
+        if nat is None or nat is site.nat or not nat.lets_in(to.port, source, now):
             return None
         holder, inner = nat.holders[to.port]
         return self._arrive(site, holder, inner, source)
 
-    def note(self, hosts: Iterable[str], addresses: set[IPv6Address], begins: Callable[[str], None]) -> None:
-        """A packet with these addresses has passed tunnels of these hosts. `begins` is called for each host that had no
-        packets since `talked` was last read."""
-        for host in hosts:
-            site = self.sites[host]
-            if not site.talked:
-                begins(host)
-            site.talked |= addresses
-
     def _arrive(self, site: Site, other: Site, port: int, source: Endpoint) -> tuple[str, int, Endpoint] | None:
         if other is site or not other.udp or frozenset((site.name, other.name)) in self.blocked:
             return None
-        if other.firewall is not None and not other.firewall.answers(port, source, self._clock()):
+        if other.firewall is not None and not other.firewall.lets_in(port, source, self._clock()):
             return None
         return (other.name, port, source) if self._passes(site.name, other.name) else None
 
@@ -181,7 +195,7 @@ def _is_public(site: Site, address: str) -> bool:
 
 
 class SimulatedPort(NoPort):
-    """Packets that are not WireGuard's, from and to a host's WireGuard port. `CarriedDevice` simulates relays."""
+    """Packets that are not WireGuard's, from and to a host's WireGuard port. `wireguard.py` simulates relays."""
 
     def __init__(self, name: str, port: int, internet: Internet) -> None:
         self._name = name
@@ -239,5 +253,5 @@ class InternetUnderlay(LiteralUnderlay):
         return found
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
-        found, self._site.talked = frozenset(self._site.talked), set()
+        found, self._site.recent_addresses = frozenset(self._site.recent_addresses), set()
         return found

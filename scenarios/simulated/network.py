@@ -13,19 +13,20 @@ Faults are methods (`partition`, `heal`), pairs of hosts (`blocked`) and numbers
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from functools import cache
 from math import exp
 from random import Random
 from statistics import NormalDist
-from typing import Protocol
+from typing import Any, Protocol
 
 from actors.virtual import VirtualRuntime
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.sealed_beats import KEY, NUMBER, name_of, seal
 from smeg.liveness.beat import BEAT_BYTES
+from smeg.membership.line_times import SLOW
 from smeg.messages import Channel
 from smeg.model.round_trip import RoundTrip
 from smeg.wire import Word
@@ -101,14 +102,12 @@ class Station:
     state: State = State.OFF
     receiver: Receiver | None = None
     link: Link | None = None
-    """The faults of its link, if it has any."""
     side: int = 0
     """Its side of a partition."""
     starts: int = 0
     """How often a daemon has begun to listen here."""
-    heard: dict[bytes, int] = field(default_factory=dict)
-    """Its connections: the key of the other end, and the value of `starts` there when it was made. A connection exists
-    as long as that value has not changed."""
+    connections: dict[bytes, int] = field(default_factory=dict)
+    """By key of the other end: the value of `starts` there when the connection was made."""
     opening: dict[bytes, float] = field(default_factory=dict)
     """When the handshakes of new connections are over, in virtual seconds."""
     last_sender: dict[bytes, Station] = field(default_factory=dict)
@@ -120,6 +119,9 @@ class Station:
     messages: int = 0
     volume: int = 0
     """The messages and bytes that were sent from here so far."""
+
+    def is_connected(self, other: Station) -> bool:
+        return self.connections.get(other.curve) == other.starts
 
 
 class Network:
@@ -139,8 +141,7 @@ class Network:
         """Pairs that stay blocked after `heal`."""
         self.recorder: Callable[[str, str, bytes], None] | None = None
         """Is called with the sender, the receiver and the payload of every message."""
-        self._random = Random(f"{runtime.seed}/network")
-        self._draw = self._random.random
+        self._draw = Random(f"{runtime.seed}/network").random
         self._latencies = _quantiles(median, sigma)
         self._stations: dict[bytes, Station] = {}
         self._named: dict[str, Station] = {}
@@ -155,11 +156,6 @@ class Network:
     @property
     def messages(self) -> int:
         return sum(station.messages for station in self._named.values())
-
-    @property
-    def volume(self) -> int:
-        """bytes sent so far."""
-        return sum(station.volume for station in self._named.values())
 
     # Stations.
 
@@ -185,7 +181,7 @@ class Network:
             self.shared.add(curve)
             first = self._stations[curve]
             for other in self._named.values():
-                if other.heard.get(curve) == first.starts:
+                if other.is_connected(first):
                     other.linked[curve] = first, first.starts
 
     def find(self, curve: bytes, endpoints: tuple[Endpoint, ...] = (), source: Station | None = None) -> Station | None:
@@ -201,10 +197,10 @@ class Network:
         dialled = [
             station for station in map(self._by_address.get, (one.host for one in endpoints)) if station is not None
         ]
-        able = [
+        candidates = [
             one for one in (*dialled, source.last_sender.get(curve), first) if one is not None and one.curve == curve
         ]
-        found = next((one for one in able if one.state is State.LISTENING), None)
+        found = next((one for one in candidates if one.state is State.LISTENING), None)
         if found is not None and endpoints:
             source.linked[curve] = found, found.starts
         return found or first
@@ -212,7 +208,7 @@ class Network:
     def listen(self, station: Station, receiver: Receiver) -> None:
         station.state, station.receiver = State.LISTENING, receiver
         station.starts += 1
-        station.heard.clear()
+        station.connections.clear()
 
     def refuse(self, station: Station) -> None:
         """The daemon is down and its host is up: the host resets connections, and refuses new ones."""
@@ -221,19 +217,19 @@ class Network:
             watcher = station.watchers[name]
             if (other := self._named.get(name)) is not None and not self._cut_off(station, other):
                 self.runtime.call(self.runtime.time + self.latency(), watcher.connection_reset, station.curve)
-        station.heard.clear()
+        station.connections.clear()
 
     def power_off(self, station: Station) -> None:
         """The host has lost its power, so others are not notified."""
         station.state, station.receiver = State.OFF, None
-        station.heard.clear()
+        station.connections.clear()
 
     def forget(self, station: Station) -> None:
         """The connections of a host are gone without notice. The next host that sends something makes a new one, if it
         can."""
         for other in self._named.values():
-            other.heard.pop(station.curve, None)
-        station.heard.clear()
+            other.connections.pop(station.curve, None)
+        station.connections.clear()
 
     def move(self, station: Station, *addresses: str) -> None:
         """A host that can be dialled has another address from now on, and has lost its connections."""
@@ -246,12 +242,10 @@ class Network:
         return any(self._by_address.get(endpoint.host) is station for endpoint in endpoints)
 
     def host_at(self, endpoint: Endpoint) -> str | None:
-        """The name of the host at this endpoint."""
         found = self._by_address.get(endpoint.host)
         return found.name if found is not None else None
 
     def key_of(self, name: str) -> bytes:
-        """The key of the host with this name."""
         return self._named[name].curve
 
     # Faults.
@@ -264,6 +258,12 @@ class Network:
         for number, group in enumerate(groups, start=1):
             for curve in group:
                 self._stations[curve].side = number
+
+    def set_link(self, station: Station, **faults: Any) -> None:
+        """Change these fields of a host's `Link`."""
+        link = replace(station.link or Link(), **faults)
+        station.link = link if link != Link() else None
+        self.slow |= 2 * link.delay >= SLOW
 
     def separate(self, pairs: Iterable[tuple[str, str]]) -> None:
         """These pairs of hosts have no address family in common."""
@@ -291,7 +291,7 @@ class Network:
         source, target = self._named[name], self._named[other]
         if State.OFF in (source.state, target.state):
             return False
-        if any(one.link is not None and one.link.loss >= 1 for one in (source, target)):
+        if (source.link and source.link.loss >= 1) or (target.link and target.link.loss >= 1):
             return False
         return not self._cut_off(source, target) and not self._cut_off(target, source)
 
@@ -329,11 +329,11 @@ class Network:
                     return
                 delay += link.delay
         time = self.runtime.time
-        if source.heard.get(target.curve) != target.starts:
+        if not source.is_connected(target):
             if self._cut_off(target, source):
                 return
-            source.heard[target.curve] = target.starts
-            target.heard[source.curve] = source.starts
+            source.connections[target.curve] = target.starts
+            target.connections[source.curve] = source.starts
             source.opening[target.curve] = target.opening[source.curve] = time + delay * HANDSHAKE
             if self.slow:
                 for one, other in ((source, target), (target, source)):

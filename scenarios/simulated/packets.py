@@ -42,7 +42,7 @@ class Walk:
     """The WireGuard key of each host that passed it on."""
 
 
-class Longest:
+class PrefixTable:
     """Maps prefixes to values. The longest match counts."""
 
     def __init__(self, entries: Iterable[tuple[IPv6Network, bytes]]) -> None:
@@ -65,11 +65,11 @@ class Interface:
     """One interface of a host."""
 
     state: DeviceState
-    allowed: Longest
+    allowed: PrefixTable
     """Prefix → the WireGuard key of the peer."""
-    main: Longest
-    unmarked: Longest
-    own: Longest
+    main: PrefixTable
+    unmarked: PrefixTable
+    own: PrefixTable
     """Kernel routes. The values have no meaning."""
     addresses: frozenset[int]
     beyond: frozenset[tuple[IPv6Network, bytes]]
@@ -79,10 +79,10 @@ class Interface:
     def of(cls, state: DeviceState) -> Interface:
         peers = [(prefix, key) for key, peer in state.peers.items() for prefix in peer.allowed_ips]
         routes = (state.routes, state.unmarked_routes, state.own_routes)
-        main, unmarked, own = (Longest((prefix, b"") for prefix in table) for table in routes)
+        main, unmarked, own = (PrefixTable((prefix, b"") for prefix in table) for table in routes)
         beyond = frozenset((prefix, key) for prefix, key in peers if prefix.prefixlen < 128)
         addresses = frozenset(int(address.ip) for address in state.addresses)
-        return cls(state, Longest(peers), main, unmarked, own, addresses, beyond)
+        return cls(state, PrefixTable(peers), main, unmarked, own, addresses, beyond)
 
 
 class Packets:
@@ -108,14 +108,22 @@ class Packets:
 
     def _interface(self, host: str, mesh: str) -> Interface:
         state = self.states[host][mesh]
-        known = self._indexed.get((host, mesh))
-        if known is None or known.state is not state:
-            known = self._indexed[host, mesh] = Interface.of(state)
-        return known
+        indexed = self._indexed.get((host, mesh))
+        if indexed is None or indexed.state is not state:
+            indexed = self._indexed[host, mesh] = Interface.of(state)
+        return indexed
+
+    def _interfaces(self, host: str) -> dict[str, Interface]:
+        return {mesh: self._interface(host, mesh) for mesh in self.states.get(host, {})}
 
     def remove(self, host: str) -> None:
         """A host has no interface any more."""
         self.states.pop(host, None)
+
+    def remove_interface(self, host: str, key: bytes) -> None:
+        self.states[host] = {
+            mesh: state for mesh, state in self.states.get(host, {}).items() if state.public_key != key
+        }
 
     def circle(self, at: str, to: IPv6Address) -> tuple[str, ...]:
         """The hosts on the path of a packet that passes the host `at` and then goes in a circle. Empty if it does not.
@@ -125,7 +133,7 @@ class Packets:
         """
         hosts, target = [at], int(to)
         while len(hosts) <= MOST_HOPS:
-            devices = {mesh: self._interface(hosts[-1], mesh) for mesh in self.states.get(hosts[-1], {})}
+            devices = self._interfaces(hosts[-1])
             if any(target in device.addresses for device in devices.values()):
                 break
             mesh = _route(devices, 0, target)
@@ -147,7 +155,7 @@ class Packets:
             return Walk(end, tuple(hosts), tuple(keys))
 
         while True:
-            devices = {mesh: self._interface(at, mesh) for mesh in self.states.get(at, {})}
+            devices = self._interfaces(at)
             if any(target in device.addresses for device in devices.values()):
                 return ended(End.ARRIVED)
             mesh = _route(devices, origin, target)

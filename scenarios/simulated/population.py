@@ -46,8 +46,9 @@ def populate(
     for host in others:
         role = NodeRole.CLIENT if host in outside else NodeRole.PEER
         wireguard = new_secret(host.runtime.entropy)
+        expires = WALL_START + certified[host] if certified and host in certified else None
         certificate, credential = papers.admit(
-            host.key, x25519_public(wireguard), x25519_public(host.curve), role, _expires(certified, host)
+            host.key, x25519_public(wireguard), x25519_public(host.curve), role, expires
         )
         via = rings.favourites(host.key)[:1] if role is NodeRole.CLIENT else ()
         more = (extra or {}).get(host)
@@ -62,8 +63,3 @@ def populate(
     for host in hosts:
         host.disk.save_mesh(replace(stored[host], contacts=contacts))
     return founded.id
-
-
-def _expires(certified: Mapping[Host, int] | None, host: Host) -> int | None:
-    seconds = (certified or {}).get(host)
-    return None if seconds is None else WALL_START + seconds

@@ -17,9 +17,8 @@ from actors.node import Node
 from actors.routing_table import RoutingTableActor
 from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
 from scenarios.simulated.gossip import SimulatedGossip
-from scenarios.simulated.ml_kem import SimulatedMlKem
 from scenarios.simulated.network import Network, Station
-from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk
+from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.core import Message
@@ -81,13 +80,11 @@ class Host:
             lambda: world.verifier,
             world.ledger,
             self._device,
-            self._routing,
+            RoutingTableActor,
             ml_kem=SimulatedMlKem(self._runtime.entropy),
         )
 
     _device: type[DeviceActor] = DeviceActor
-    """The class of the device actor."""
-    _routing: type[RoutingTableActor] = RoutingTableActor
 
     def _gossip(self, keys: Keys) -> Actor:
         return SimulatedGossip(self._runtime, self.world.network, self.station, self.address)

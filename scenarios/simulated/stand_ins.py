@@ -1,9 +1,10 @@
-"""Replacements for the disk, the resolver, the prober, the console and the network interface of simulated hosts."""
+"""Replacements for the disk, the resolver, the prober, the console, the interface and ML-KEM of simulated hosts."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
+from hashlib import shake_256
 from ipaddress import IPv6Address
 from pathlib import Path
 from typing import Protocol
@@ -17,10 +18,11 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import Secret
+from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.model.stored import Ended, StoredMesh
+from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SEED_BYTES, SHARED_BYTES
 
 
 class Listener(Protocol):
@@ -49,7 +51,7 @@ class Console(Actor):
 
 
 class MemoryDisk:
-    """A disk in memory that survives a crash of its host. See `actors.store.Disk`."""
+    """A disk that survives a crash of its host. It may be full, or lose its database. See `actors.store.Disk`."""
 
     def __init__(self, identity: Secret, curve: Secret) -> None:
         self._identity = identity
@@ -57,6 +59,7 @@ class MemoryDisk:
         self._meshes: dict[str, StoredMesh] = {}
         self._documents: dict[str, dict[bytes, bytes]] = {}
         self._ended: tuple[Ended, ...] = ()
+        self.is_full = False
 
     def load(self) -> m.Loaded:
         meshes = tuple(self.load_mesh(mesh) for mesh in sorted(self._meshes))
@@ -68,6 +71,7 @@ class MemoryDisk:
         return replace(self._meshes[mesh], documents=tuple(self._documents[mesh].values()))
 
     def save_mesh(self, mesh: StoredMesh) -> None:
+        self._check_room()
         self._ended = self._ended if mesh.id in self._meshes else ()
         self._meshes[mesh.id] = mesh
         self._documents.setdefault(mesh.id, {})
@@ -77,6 +81,7 @@ class MemoryDisk:
         self.replace_documents(mesh, (), documents)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
+        self._check_room()
         if mesh not in self._documents:
             raise LocalError("mesh-unknown", f"no mesh {mesh} on this disk")
         for key in obsolete_hashes:
@@ -113,9 +118,25 @@ class MemoryDisk:
     def close(self) -> None:
         pass
 
+    def _check_room(self) -> None:
+        if self.is_full:
+            raise LocalError("disk-full", "no space left on the simulated disk", "make room")
+
+    def copy(self) -> MemoryDisk:
+        made = MemoryDisk(self._identity, self._curve)
+        made._meshes = dict(self._meshes)
+        made._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
+        return made
+
+    def corrupt(self) -> None:
+        """The database becomes unreadable, so the daemon sets it aside and starts a new one. Keys and meshes stay,
+        because they are in other files."""
+        for documents in self._documents.values():
+            documents.clear()
+
 
 @dataclass(frozen=True, slots=True)
-class Reaches:
+class ProbeResult:
     """Tells the prober whether the network behind this host can be reached."""
 
     reached: bool
@@ -132,47 +153,13 @@ class Prober(Actor):
         self._version = 0
 
     def begin(self, now: float) -> Iterable[Message]:
-        return self._say()
+        return self.handle(ProbeResult(self._reached), now)
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        if not isinstance(message, Reaches):
+        if not isinstance(message, ProbeResult):
             return []
-        self._reached = message.reached
-        return self._say()
-
-    def _say(self) -> Iterable[Message]:
         self._version += 1
-        return [m.UplinkChanged(self._version, self._reached)]
-
-
-class FailingDisk(MemoryDisk):
-    """A disk that may be full, or lose its database."""
-
-    full = False
-
-    def save_mesh(self, mesh: StoredMesh) -> None:
-        self._check()
-        super().save_mesh(mesh)
-
-    def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
-        self._check()
-        super().replace_documents(mesh, obsolete_hashes, documents)
-
-    def _check(self) -> None:
-        if self.full:
-            raise LocalError("disk-full", "no space left on the simulated disk", "make room")
-
-    def copy(self) -> FailingDisk:
-        made = FailingDisk(self._identity, self._curve)
-        made._meshes = dict(self._meshes)
-        made._documents = {mesh: dict(documents) for mesh, documents in self._documents.items()}
-        return made
-
-    def corrupt(self) -> None:
-        """The database becomes unreadable, so the daemon sets it aside and starts a new one. Keys and meshes stay,
-        because they are in other files."""
-        for documents in self._documents.values():
-            documents.clear()
+        return [m.UplinkChanged(self._version, message.reached)]
 
 
 class NoPort:
@@ -252,3 +239,23 @@ class NoDevice(DeviceActor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return ()
+
+
+class SimulatedMlKem:
+    """OpenSSL draws its own random numbers, so equal seeds would give different runs. This has the interface and the
+    sizes of `smeg.paths.ml_kem.MlKem`, and gets its random numbers from the host. It protects nothing."""
+
+    def __init__(self, entropy: Entropy) -> None:
+        self._entropy = entropy
+
+    def __call__(self, question: bytes) -> bytes:
+        if len(question) == PUBLIC_BYTES:
+            ciphertext = self._entropy(CIPHERTEXT_BYTES)
+            return _shared(question, ciphertext) + ciphertext
+        public = shake_256(question[:SEED_BYTES]).digest(PUBLIC_BYTES)
+        ciphertext = question[SEED_BYTES:]
+        return _shared(public, ciphertext) + public if ciphertext else public
+
+
+def _shared(public: bytes, ciphertext: bytes) -> bytes:
+    return shake_256(public + ciphertext).digest(SHARED_BYTES)

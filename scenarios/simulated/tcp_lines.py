@@ -29,8 +29,6 @@ class Line:
 
 
 class TcpLines:
-    """The lines of all hosts."""
-
     def __init__(self) -> None:
         self._wireguard: dict[tuple[str, str], int] = {}
         """By mesh and host: the port at which its WireGuard listens."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from ipaddress import IPv6Address, IPv6Network
 from itertools import pairwise
@@ -19,11 +19,11 @@ NO_ADDRESS = "has no address"
 
 
 class Tracer:
-    def __init__(self, players: Mapping[str, SimulatedHost], network: Network, tunnels: Tunnels | WireGuard) -> None:
-        self._players = players
+    def __init__(self, hosts: Mapping[str, SimulatedHost], network: Network, tunnels: Tunnels | WireGuard) -> None:
+        self._hosts = hosts
         self._network = network
-        self._tunnels = tunnels
-        self._internet = tunnels.internet if isinstance(tunnels, WireGuard) else None
+        self.tunnels = tunnels
+        self.internet = tunnels.internet if isinstance(tunnels, WireGuard) else None
         self.packets = Packets(self._next_host)
         self._relays: dict[tuple[str, str], tuple[str, ...]] = {}
         """By sender and receiver: the relays that the last packet took."""
@@ -33,21 +33,22 @@ class Tracer:
         if addresses is None:
             return PacketPath((sender,), False, NO_ADDRESS)
         path = self._trace(sender, *addresses)
-        if path.arrived and not self._players[to].allows_ping(*addresses):
+        if path.arrived and not self._hosts[to].allows_ping(*addresses):
             return replace(path, arrived=False, end="refused by the rules")
-        if self._internet is None or not path.arrived:
+        if self.internet is None or not path.arrived:
             return path
         # An answer is sent, too, because WireGuard starts a new handshake if nothing comes back.
         back = self._trace(to, *reversed(addresses))
         return path if back.arrived else replace(path, arrived=False, end=f"no answer: {back.end}")
 
-    def exchange(self, sender: str, to: str) -> bool:
-        """Send a packet and its answer, and return whether both arrive. Unlike with `ping`, all hosts on the path learn
-        the endpoint that a packet comes from."""
+    def exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
+        """Send a packet and its answer, and call `answered` if both arrive. Unlike with `ping`, all hosts on the path
+        learn the endpoint that a packet comes from."""
         addresses = self._addresses(sender, to)
         if addresses is None or not self._send(sender, *addresses):
-            return False
-        return self._players[to].allows_ping(*addresses) and self._send(to, *reversed(addresses))
+            return
+        if self._hosts[to].allows_ping(*addresses) and self._send(to, *reversed(addresses)):
+            answered()
 
     def ping_prefix(self, sender: str, prefix: IPv6Network) -> PacketPath:
         source = self._address(sender, [])
@@ -59,7 +60,7 @@ class Tracer:
         return replace(path, arrived=path.end == End.NO_ROUTE.value)
 
     def shared_meshes(self, sender: str, to: str) -> list[str]:
-        return [mesh for mesh in self._players[to].mesh_views if mesh in self._players[sender].mesh_views]
+        return [mesh for mesh in self._hosts[to].mesh_views if mesh in self._hosts[sender].mesh_views]
 
     def _addresses(self, sender: str, to: str) -> tuple[IPv6Address, IPv6Address] | None:
         """The addresses by which two hosts reach each other."""
@@ -69,27 +70,28 @@ class Tracer:
 
     def _address(self, name: str, meshes: list[str]) -> IPv6Address | None:
         """The address of a host in the first of these meshes in which it has one, or otherwise in any of its meshes."""
-        player = self._players[name]
-        found = (player.mesh_views[mesh].address(player.key) for mesh in (*meshes, *player.mesh_views))
+        host = self._hosts[name]
+        found = (host.mesh_views[mesh].address(host.key) for mesh in (*meshes, *host.mesh_views))
         return next((address for address in found if address is not None), None)
 
     def _send(self, sender: str, source: IPv6Address, target: IPv6Address) -> bool:
-        if self._internet is not None:
+        if isinstance(self.tunnels, WireGuard):
             return self._trace(sender, source, target).arrived
         walk = self.packets.walk(sender, source, target)
         for (here, there), key in zip(pairwise(walk.hosts), walk.keys, strict=True):
             if not self._network.connects(here, there):
                 return False
             if walk.end is not End.DEAD or there != walk.hosts[-1]:
-                self._tunnels.spoke(here, key, there)
+                self.tunnels.senders[there, key] = here
         return walk.end is End.ARRIVED
 
     def _trace(self, sender: str, source: IPv6Address, target: IPv6Address) -> PacketPath:
         self._relays.clear()
         walk = self.packets.walk(sender, source, target)
         hosts = walk.hosts
-        if self._internet is not None:
-            self._internet.note(hosts, {source, target}, lambda host: self._players[host].talk())
+        if self.internet is not None:
+            for host in hosts:
+                self._hosts[host].packet_passed(source, target)
             # These tunnels have sent the packet already, and know which relays it took.
             steps = (host for pair in pairwise(hosts) for host in (*self._relays.get(pair, ()), pair[1]))
             hosts = (sender, *steps)
@@ -103,7 +105,7 @@ class Tracer:
 
     def _next_host(self, host: str, peer: WgPeer) -> str | None:
         """The host that gets what a host sends to a peer."""
-        found = self._tunnels.find(host, peer)
-        if found is not None and isinstance(self._tunnels, WireGuard):
-            self._relays[host, found] = self._tunnels.relays
+        found = self.tunnels.find(host, peer)
+        if found is not None and isinstance(self.tunnels, WireGuard):
+            self._relays[host, found] = self.tunnels.relays
         return found

@@ -1,94 +1,105 @@
-"""Decides which host gets the packets that simulated WireGuard sends to a peer.
+"""Tunnels without handshakes, for scripts in which NATs and firewalls play no role. `wireguard.py` is for the others.
 
-That is the host that last sent something with the peer's key. If there is none, it is the host at the peer's endpoint.
-So a host that has moved is found at the endpoint in its record, or by what it sends from its new place. A client behind
-a NAT is found only by what it sends.
+A packet to a peer goes to the host that last sent something with the peer's key. If there is none, it goes to the host
+at the peer's endpoint. So a host that has moved is found at the endpoint in its record, or by what it sends from its
+new address. A client behind a NAT is found only by what it sends.
 
-A host sends by itself only if it has a keep-alive: at the moment when that is switched on, then at regular intervals,
+A host sends by itself only if it has a keepalive: at the moment when that is switched on, then at regular intervals,
 and more often while nothing arrives.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from itertools import count
 
-from actors.virtual import VirtualRuntime
 from scenarios.simulated.network import Network
+from scenarios.simulated.packets import Packets
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.device import DeviceState, Operation, RemovePeer, SetPeer, WgPeer
+from smeg.model.device import Operation, RemovePeer, SetPeer, WgPeer
 
-TRY_AGAIN = 5.0
-"""seconds (REKEY_TIMEOUT of WireGuard)."""
+REKEY_TIMEOUT = 5.0
+"""seconds, with WireGuard's name."""
+
+
+class SimulatedInterface(DryRunBackend):
+    def __init__(self, host: str, packets: Packets) -> None:
+        super().__init__()
+        self.host = host
+        self.up = True
+        """It stays up when its daemon is killed, but not when its host loses power, nor when another replaces it."""
+        self._packets = packets
+
+    def close(self) -> None:
+        if self.up:
+            self.up = False
+            self._packets.remove_interface(self.host, self.read().public_key)
+        super().close()
 
 
 class Tunnels:
-    """The tunnels of all hosts."""
-
     def __init__(self, network: Network) -> None:
-        self._network = network
-        self._spoke: dict[tuple[str, bytes], str] = {}
+        self.network = network
+        self.senders: dict[tuple[str, bytes], str] = {}
         """By host and key of a peer: the host from which something last came with this key."""
+
+    def interface(self, host: str, packets: Packets) -> SimulatedInterface:
+        return KeepaliveInterface(host, packets, self)
 
     def find(self, host: str, peer: WgPeer) -> str | None:
         """The host that gets what a host sends to a peer."""
-        spoke = self._spoke.get((host, peer.public_key))
-        if spoke is not None or peer.endpoint is None:
-            return spoke
-        return self._network.host_at(peer.endpoint)
-
-    def spoke(self, sender: str, key: bytes, to: str) -> None:
-        """A packet from the host `sender`, sent with its WireGuard key, has arrived."""
-        self._spoke[to, key] = sender
-
-    def moved(self, host: str) -> None:
-        """The host has another address or mapping. It is no longer reached where others heard it last, and their NATs
-        let in nothing from an unknown address."""
-        self.forget(host)
+        sender = self.senders.get((host, peer.public_key))
+        if sender is not None or peer.endpoint is None:
+            return sender
+        return self.network.host_at(peer.endpoint)
 
     def forget(self, host: str) -> None:
-        """The host has lost its power, and with it what it knew."""
-        self._spoke = {(to, key): one for (to, key), one in self._spoke.items() if host not in (to, one)}
+        """The host has lost its power."""
+        self.senders = {(to, key): sender for (to, key), sender in self.senders.items() if host not in (to, sender)}
 
-    def removed(self, host: str, device: DeviceState) -> None:
-        """A host no longer has this interface."""
-        for key in device.peers:
-            self._spoke.pop((host, key), None)
+    def moved(self, host: str) -> None:
+        """The host has another address or mapping. It is no longer reached at the old one, and the NATs of others let
+        in nothing from an unknown address."""
+        self.forget(host)
 
 
-class SimulatedDevice(DryRunBackend):
-    """One interface of a host, as long as it is `up`. `speak` sends something from this interface's key to a peer, and
-    returns whether it has arrived."""
-
-    def __init__(self, runtime: VirtualRuntime, speak: Callable[[bytes, WgPeer], bool]) -> None:
-        super().__init__()
-        self._runtime = runtime
-        self._speak = speak
-        self._kept: dict[bytes, int] = {}
-        """The peers with a keep-alive, by key. The number distinguishes a keep-alive from earlier ones with the same
-        peer."""
-        self._count = 0
-
-    def up(self) -> bool:
-        return self._state is not None
+class KeepaliveInterface(SimulatedInterface):
+    def __init__(self, host: str, packets: Packets, tunnels: Tunnels) -> None:
+        super().__init__(host, packets)
+        self._tunnels = tunnels
+        self._keepalives: dict[bytes, int] = {}
+        """By key of a peer: a number that distinguishes its keepalive from earlier ones."""
+        self._numbers = count()
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
         super().apply(operations)
         for operation in operations:
             match operation:
-                case SetPeer(peer) if not peer.keepalive:
-                    self._kept.pop(peer.public_key, None)
-                case SetPeer(peer) if peer.public_key not in self._kept:
-                    self._count += 1
-                    self._kept[peer.public_key] = self._count
-                    self._keep_alive((peer.public_key, self._count))
-                case RemovePeer(key):
-                    self._kept.pop(key, None)
+                case SetPeer(WgPeer(public_key=key, keepalive=0)) | RemovePeer(key):
+                    self._keepalives.pop(key, None)
+                case SetPeer(WgPeer(public_key=key)) if key not in self._keepalives:
+                    self._keepalives[key] = next(self._numbers)
+                    self._keep_alive((key, self._keepalives[key]))
 
-    def _keep_alive(self, kept: tuple[bytes, int]) -> None:
-        key, number = kept
-        if not self.up() or self._kept.get(key) != number:
-            return
-        state = self.read()
-        peer = state.peers[key]
-        wait = float(peer.keepalive) if self._speak(state.public_key, peer) else TRY_AGAIN
-        self._runtime.call(self._runtime.time + wait, self._keep_alive, kept)
+    def close(self) -> None:
+        for key in self.read().peers if self.up else ():
+            self._tunnels.senders.pop((self.host, key), None)
+        super().close()
+
+    def _keep_alive(self, keepalive: tuple[bytes, int]) -> None:
+        key, number = keepalive
+        if self.up and self._keepalives.get(key) == number:
+            state, runtime = self.read(), self._tunnels.network.runtime
+            arrived = self._send(state.public_key, state.peers[key])
+            wait = state.peers[key].keepalive if arrived else REKEY_TIMEOUT
+            runtime.call(runtime.time + wait, self._keep_alive, keepalive)
+
+    def _send(self, own_key: bytes, peer: WgPeer) -> bool:
+        """Returns whether the packet arrives."""
+        to = self._tunnels.find(self.host, peer)
+        if to is None or not self._tunnels.network.connects(self.host, to):
+            return False
+        states = self._packets.states.get(to, {}).values()
+        accepted = any(state.public_key == peer.public_key and own_key in state.peers for state in states)
+        if accepted:
+            self._tunnels.senders[to, own_key] = self.host
+        return accepted

@@ -13,11 +13,11 @@ from math import inf
 
 from actors.virtual import VirtualRuntime
 from scenarios.simulated.internet import Internet
+from scenarios.simulated.packets import Packets
+from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
 
-REKEY_TIMEOUT = 5.0
 REKEY_AFTER = 120.0
 REKEY_ATTEMPT = 90.0
 KEEPALIVE_TIMEOUT = 10.0
@@ -32,13 +32,12 @@ class Tunnel:
 
     endpoint: Endpoint | None = None
     keepalive: int = 0
-    begun: int = 0
-    """How often a keep-alive was switched on."""
-    keys: int = 0
+    keepalive_number: int = 0
+    """How often a keepalive was switched on."""
+    session: int = 0
     """The number of the session that both ends have since their last handshake. 0 if there is none."""
-    shaken_at: float = -inf
-    asked_at: float = -inf
-    """When this end last asked for a handshake."""
+    handshake_at: float = -inf
+    initiated_at: float = -inf
     gives_up_at: float = -inf
     sent_at: float = -inf
     unanswered: float = inf
@@ -53,13 +52,16 @@ class WireGuard:
     def __init__(self, runtime: VirtualRuntime, internet: Internet) -> None:
         self.runtime = runtime
         self.internet = internet
-        self.devices: dict[str, dict[int, CarriedDevice]] = {name: {} for name in internet.sites}
+        self.devices: dict[str, dict[int, HandshakingInterface]] = {name: {} for name in internet.sites}
         """By host and port."""
         self.numbers = count(1)
         self.decrypting_relays: frozenset[str] = frozenset()
         """Hosts that relay only what they decrypt."""
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
+
+    def interface(self, host: str, packets: Packets) -> SimulatedInterface:
+        return HandshakingInterface(host, packets, self)
 
     def find(self, host: str, peer: WgPeer) -> str | None:
         """Send a packet to a peer of a host. Returns the host that gets it."""
@@ -77,41 +79,29 @@ class WireGuard:
         nat = self.internet.sites[host].nat
         if nat is not None:
             nat.forget()
-        self.internet.settle()
-
-    def spoke(self, sender: str, key: bytes, to: str) -> None:
-        """Not needed, because an interface itself learns where packets come from."""
-
-    def removed(self, host: str, device: DeviceState) -> None:
-        """Not needed, because interfaces remove themselves in `close`."""
+        self.internet.index_addresses()
 
 
-class CarriedDevice(DryRunBackend):
-    """One interface, as long as it is `up`."""
-
-    def __init__(self, host: str, wireguard: WireGuard) -> None:
-        super().__init__()
-        self.place = host
+class HandshakingInterface(SimulatedInterface):
+    def __init__(self, host: str, packets: Packets, wireguard: WireGuard) -> None:
+        super().__init__(host, packets)
         self._wireguard = wireguard
         self._runtime = wireguard.runtime
         self.tunnels: dict[bytes, Tunnel] = {}
         self.key = b""
         self._port = 0
 
-    def up(self) -> bool:
-        return self._state is not None
-
     def open(self, spec: InterfaceSpec) -> None:
         super().open(spec)
         state = self.read()
         self.key, self._port = state.public_key, state.listen_port
-        self._wireguard.devices[self.place][self._port] = self
+        self._wireguard.devices[self.host][self._port] = self
 
     def close(self) -> None:
-        if self._wireguard.devices[self.place].get(self._port) is self:
-            del self._wireguard.devices[self.place][self._port]
-        self.tunnels.clear()
+        if self._wireguard.devices[self.host].get(self._port) is self:
+            del self._wireguard.devices[self.host][self._port]
         super().close()
+        self.tunnels.clear()
 
     def read(self) -> DeviceState:
         """The state with the endpoints that were learned since it was set."""
@@ -122,7 +112,7 @@ class CarriedDevice(DryRunBackend):
     def handshakes(self) -> Mapping[bytes, PeerStats]:
         now = self._runtime.time
         return {
-            key: PeerStats(one.endpoint, now - one.shaken_at if one.keys else None, one.received, one.sent)
+            key: PeerStats(one.endpoint, now - one.handshake_at if one.session else None, one.received, one.sent)
             for key, one in self.tunnels.items()
         }
 
@@ -141,59 +131,59 @@ class CarriedDevice(DryRunBackend):
         begins = peer.keepalive and not tunnel.keepalive
         tunnel.keepalive = peer.keepalive
         if begins:
-            tunnel.begun += 1
-            self._keep_alive((peer.public_key, tunnel, tunnel.begun))
+            tunnel.keepalive_number += 1
+            self._keep_alive((peer.public_key, tunnel, tunnel.keepalive_number))
 
     # Packets.
 
     def send(self, key: bytes, size: int) -> str | None:
         """Send one packet to a peer. Returns the host that gets it."""
         tunnel, now = self.tunnels[key], self._runtime.time
-        old = now - tunnel.shaken_at >= REKEY_AFTER
-        if (not tunnel.keys or old or now - tunnel.unanswered >= KEEPALIVE_TIMEOUT + REKEY_TIMEOUT) and not self._shake(
-            key, tunnel
-        ):
+        is_stale = (
+            now - tunnel.handshake_at >= REKEY_AFTER or now - tunnel.unanswered >= KEEPALIVE_TIMEOUT + REKEY_TIMEOUT
+        )
+        if is_stale and not self._initiate(key, tunnel):
             return None
         tunnel.sent += size
         tunnel.sent_at = now
         if size > EMPTY:
             tunnel.unanswered = min(tunnel.unanswered, now)
         found = self._reach(key, tunnel.endpoint)
-        if found is None or found[1].keys != tunnel.keys:
+        if found is None or found[1].session != tunnel.session:
             return None
         other, back, seen = found
         back.received += size
         back.endpoint, back.unanswered = seen, inf
         if size > EMPTY:
             self._runtime.call(now + KEEPALIVE_TIMEOUT, other._acknowledge, (self.key, back, now))
-        return other.place
+        return other.host
 
-    def _reach(self, key: bytes, to: Endpoint | None) -> tuple[CarriedDevice, Tunnel, Endpoint] | None:
+    def _reach(self, key: bytes, to: Endpoint | None) -> tuple[HandshakingInterface, Tunnel, Endpoint] | None:
         """The peer's interface if a packet gets there and is accepted, the peer's tunnel, and the endpoint from which
         the packet seems to come. Other interfaces on the way relay the packet."""
-        at, via = self, list[CarriedDevice]()
+        at, via = self, list[HandshakingInterface]()
         while to is not None and at not in via:
             via.append(at)
-            arrived = self._wireguard.internet.send(at.place, at._port, to)
+            arrived = self._wireguard.internet.send(at.host, at._port, to)
             other = self._wireguard.devices[arrived[0]].get(arrived[1]) if arrived is not None else None
-            if arrived is None or other is None or not other.up():
+            if arrived is None or other is None or not other.up:
                 return None
             if other.key == key:
-                self._wireguard.relays = tuple(each.place for each in via[1:])
+                self._wireguard.relays = tuple(each.host for each in via[1:])
                 return (other, other.tunnels[self.key], arrived[2]) if self.key in other.tunnels else None
             # A relay passes on packets between its peers.
-            relays = {key, self.key} <= other.tunnels.keys() and other.place not in self._wireguard.decrypting_relays
+            relays = {key, self.key} <= other.tunnels.keys() and other.host not in self._wireguard.decrypting_relays
             at, to = other, other.tunnels[key].endpoint if relays else None
         return None
 
-    def _shake(self, key: bytes, tunnel: Tunnel) -> bool:
+    def _initiate(self, key: bytes, tunnel: Tunnel) -> bool:
         """Ask for a handshake. Returns whether the peer has answered."""
         now = self._runtime.time
-        if now - tunnel.asked_at < REKEY_TIMEOUT or tunnel.endpoint is None:
+        if now - tunnel.initiated_at < REKEY_TIMEOUT or tunnel.endpoint is None:
             return False
         if now > tunnel.gives_up_at + REKEY_TIMEOUT:
             tunnel.gives_up_at = now + REKEY_ATTEMPT
-        tunnel.asked_at = now
+        tunnel.initiated_at = now
         tunnel.sent += INITIATION
         found = self._reach(key, tunnel.endpoint)
         if found is not None:
@@ -203,8 +193,8 @@ class CarriedDevice(DryRunBackend):
             if answer is not None and answer[0] is self:
                 tunnel.received += RESPONSE
                 tunnel.endpoint = answer[2]
-                tunnel.keys = back.keys = next(self._wireguard.numbers)
-                tunnel.shaken_at = back.shaken_at = now
+                tunnel.session = back.session = next(self._wireguard.numbers)
+                tunnel.handshake_at = back.handshake_at = now
                 tunnel.unanswered = back.unanswered = inf
                 tunnel.gives_up_at = -inf
                 return True
@@ -212,19 +202,24 @@ class CarriedDevice(DryRunBackend):
             self._runtime.call(now + REKEY_TIMEOUT, self._try_again, (key, tunnel, now))
         return False
 
-    def _try_again(self, asked: tuple[bytes, Tunnel, float]) -> None:
-        key, tunnel, at = asked
-        if self.up() and self.tunnels.get(key) is tunnel and tunnel.asked_at == at and tunnel.shaken_at < at:
-            self._shake(key, tunnel)
+    def _try_again(self, initiation: tuple[bytes, Tunnel, float]) -> None:
+        key, tunnel, at = initiation
+        if self.up and self.tunnels.get(key) is tunnel and tunnel.initiated_at == at and tunnel.handshake_at < at:
+            self._initiate(key, tunnel)
 
-    def _acknowledge(self, got: tuple[bytes, Tunnel, float]) -> None:
+    def _acknowledge(self, received: tuple[bytes, Tunnel, float]) -> None:
         """Send an empty packet if this end has received something, and has sent nothing since."""
-        key, tunnel, at = got
-        if self.up() and self.tunnels.get(key) is tunnel and tunnel.sent_at < at:
+        key, tunnel, at = received
+        if self.up and self.tunnels.get(key) is tunnel and tunnel.sent_at < at:
             self.send(key, EMPTY)
 
-    def _keep_alive(self, kept: tuple[bytes, Tunnel, int]) -> None:
-        key, tunnel, begun = kept
-        if self.up() and self.tunnels.get(key) is tunnel and tunnel.keepalive and tunnel.begun == begun:
+    def _keep_alive(self, keepalive: tuple[bytes, Tunnel, int]) -> None:
+        key, tunnel, keepalive_number = keepalive
+        if (
+            self.up
+            and self.tunnels.get(key) is tunnel
+            and tunnel.keepalive
+            and tunnel.keepalive_number == keepalive_number
+        ):
             self.send(key, EMPTY)
-            self._runtime.call(self._runtime.time + tunnel.keepalive, self._keep_alive, kept)
+            self._runtime.call(self._runtime.time + tunnel.keepalive, self._keep_alive, keepalive)

@@ -7,37 +7,80 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
-from typing import Any
+from typing import Any, Literal, get_args, get_origin
 
 from scenarios.script.actions import VERBS
 from scenarios.script.expectations import CHECKS
-from scenarios.script.model import LARGEST, SETTINGS, SMALLEST, Group, When
+from scenarios.script.model import LARGEST, SETTINGS, SMALLEST, Begins, Group, GroupSize, When
 from scenarios.script.selectors import Selection
-from scenarios.script.tables import (
-    ABOUT_EVENT,
-    ABOUT_EVENTUALLY,
-    DURATION,
-    SIZE,
-    TOP,
-    Spec,
-    specs,
+from scenarios.script.tables import Spec, specs
+from scenarios.script.values import (
+    MOST,
+    NAME,
+    Count,
+    EventName,
+    Factor,
+    Mebibytes,
+    MeshName,
+    Offset,
+    ProblemCode,
+    Seconds,
+    Share,
+    Sides,
 )
-from scenarios.script.values import LABEL, Kind, Sides
+from smeg import notation
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 DURATIONS = {"$ref": "#/$defs/duration"}
 NAMES = {"$ref": "#/$defs/name"}
+TOP = {
+    "name": "the name of the scenario; by default that of its file",
+    "about": "what it plays, in one sentence",
+    "nodes": "how many hosts there are, unless `--nodes` is given",
+    "hosts": "groups of hosts, by name",
+    "meshes": "which groups are in which mesh; by default all are in one mesh, `demo`",
+    "bridges": "which meshes a group bridges; its hosts are members of each",
+    "settings": f"settings of all daemons, durations with their units: {', '.join(SETTINGS)}",
+    "timeline": "what happens, in this order",
+    "expect": "what must hold",
+    "lasts": "how long the run goes on after the last event, at least",
+}
+ABOUT_EVENT = {
+    "at": "when it happens, counted from the moment at which the meshes are formed and quiet",
+    "after": "a check that must pass first",
+    "wait": "how long to wait after that, or after the previous event",
+    "as": "a name for this event; by default its verb, if no other event has the same",
+}
+ABOUT_EVENTUALLY = {
+    "within": "how long it may take",
+    "after": "the event from which the time counts, by its `as` or its verb; by default the last one",
+}
+DURATION = f"0|{notation.DURATION_PATTERN}"
+SHARE = r"0*(100(\.0{1,9})?|[0-9]{1,2}(\.[0-9]{1,9})?) *%"
+WHOLE = {"type": "integer", "minimum": 0, "maximum": MOST}
+SCALARS: dict[object, tuple[str, Mapping[str, Any] | None]] = {
+    Seconds: (DURATION, {"const": 0}),
+    Offset: (f"(- *)?({DURATION})", {"const": 0}),
+    Share: (SHARE, None),
+    Count: ("[0-9]+", WHOLE),
+    GroupSize: (f"0*[1-9][0-9]*|{SHARE}|rest", {**WHOLE, "minimum": 1, "maximum": LARGEST}),
+    Mebibytes: (notation.SIZE_PATTERN, WHOLE),
+    Factor: (r"[0-9]+(\.[0-9]+)?", {"type": "number", "minimum": 0.1, "maximum": 1000}),
+    bool: (notation.TRUTH_PATTERN, None),
+    Begins: ("|".join(state.value for state in Begins), None),
+    **dict.fromkeys((MeshName, EventName, ProblemCode), (NAME.pattern, None)),
+}
+"""By type of a field: the pattern of its text, and the schema of bare numbers if these are accepted, too."""
 
 
 def schema() -> dict[str, Any]:
     """The schema of a whole script."""
-    label = _scalar(LABEL)
+    label = _scalar(NAME.pattern)
     lists = {"type": "object", "propertyNames": NAMES, "additionalProperties": _or_list(NAMES)}
     parts: dict[str, Any] = {
         "name": NAMES,
         "about": {"type": ["string", "number", "boolean", "null"], "maxLength": 2000},
-        "nodes": _scalar(replace(SIZE, number={"type": "integer", "minimum": SMALLEST, "maximum": LARGEST})),
+        "nodes": _scalar("[0-9]+", {"type": "integer", "minimum": SMALLEST, "maximum": LARGEST}),
         "hosts": {
             "type": "object",
             "minProperties": 1,
@@ -58,7 +101,7 @@ def schema() -> dict[str, Any]:
         **_mapping(described, ["hosts"]),
         "$defs": {
             "name": label,
-            "duration": _scalar(DURATION),
+            "duration": _scalar(*SCALARS[Seconds]),
             "hosts": {**_or_list({"type": "string"}), "description": "hosts: by name, by what they are, or drawn"},
             "event": _event(),
             "check": {"anyOf": [_words(), _exactly_one(CHECKS, {})]},
@@ -71,9 +114,9 @@ def _mapping(properties: Mapping[str, Any], required: Iterable[str] = ()) -> dic
     return {**made, "required": list(required)} if required else made
 
 
-def _scalar(kind: Kind) -> dict[str, Any]:
-    text = {"type": "string", "pattern": f"^(?:{kind.pattern})$"} if kind.pattern else {"type": "string"}
-    return text if kind.number is None else {"anyOf": [kind.number, text]}
+def _scalar(pattern: str, number: Mapping[str, Any] | None = None) -> dict[str, Any]:
+    text = {"type": "string", "pattern": f"^(?:{pattern})$"} if pattern else {"type": "string"}
+    return text if number is None else {"anyOf": [number, text]}
 
 
 def _description(of: type[Any]) -> str:
@@ -90,7 +133,9 @@ def _value(spec: Spec) -> dict[str, Any]:
         return {"type": "array", "minItems": 2, "items": {"$ref": "#/$defs/hosts"}}
     if spec.type is Selection:
         return {"$ref": "#/$defs/hosts"}
-    one = DURATIONS if spec.kind is DURATION else _scalar(spec.kind)
+    if get_origin(spec.type) is Literal:
+        return _scalar("|".join(get_args(spec.type)))
+    one = DURATIONS if spec.type is Seconds else _scalar(*SCALARS.get(spec.type, ("", None)))
     if spec.type is bool:
         one = {"anyOf": [{"type": "boolean"}, one]}
     return _or_list(one) if spec.kind.many else one

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from actors.virtual import WALL_START
+from scenarios.playing.mesh_commands import Invitations
 from scenarios.playing.verdicts import Play
-from scenarios.script.invitations import Invitations
 from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
 from scenarios.simulated.stage import SimulatedStage
@@ -85,35 +85,35 @@ def test_a_join_right_after_an_invite_uses_that_invitation() -> None:
     done, stage = played("timeline: [{invite: 1}, {join: new}]\nexpect: {at-end: [converged]}\nlasts: 5 s\n", NEW)
     assert len(failed(done)) == 1
     assert [name for name in ("new-1", "new-2") if stage.is_member("peers-1", "demo", name)] in (["new-1"], ["new-2"])
-    assert done.seen["noticed"].get("token-used")
+    assert done.observations.note_counts.get("token-used")
     done, _ = played("timeline: [{invite: 2}, {join: new}]\nexpect: {eventually: [{converged: , within: 5 s}]}\n", NEW)
     assert failed(done) == []
 
 
 def test_an_invitation_is_waited_for_and_of_several_the_last_counts() -> None:
-    invitations, used = Invitations[str](), list[str]()
+    invitations, used = Invitations(), list[object]()
     assert not invitations.use("mesh", used.append)
-    invitations.asked_for("mesh")
-    invitations.asked_for("mesh")
+    invitations.requested("mesh")
+    invitations.requested("mesh")
     assert invitations.use("mesh", used.append)
-    invitations.answered("mesh", "one")
+    invitations.answered("mesh", {"peer": "one"})
     assert used == []
-    invitations.answered("mesh", "two")
-    assert used == ["two"]
+    invitations.answered("mesh", {"peer": "two"})
+    assert used == [{"peer": "two"}]
     assert invitations.use("mesh", used.append)
-    assert used == ["two", "two"]
+    assert used == [{"peer": "two"}, {"peer": "two"}]
 
 
 def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
-    invitations, used = Invitations[str](), list[str]()
+    invitations, used = Invitations(), list[object]()
     for mesh in ("old", "new"):
-        invitations.asked_for(mesh)
-    invitations.answered("old", "before")
-    invitations.asked_for("old")
+        invitations.requested(mesh)
+    invitations.answered("old", {"peer": "before"})
+    invitations.requested("old")
     for mesh in ("old", "new"):
         assert invitations.use(mesh, used.append)
         invitations.answered(mesh, None)
-    assert used == ["before"]
+    assert used == [{"peer": "before"}]
 
 
 # NATs.

@@ -19,7 +19,7 @@ from scenarios.script.reading import parse, read
 from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
 from scenarios.searching.drawing import MENDED, draw
-from scenarios.simulated.limits import limits
+from scenarios.simulated.stage import limits
 from tests.builders import QUICK
 
 ROOT = Path(__file__).parents[2]

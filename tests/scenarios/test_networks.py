@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scenarios.simulated.internet import MAPPED, Gate, Internet, Nat, Site
+from scenarios.simulated.internet import MAPPING_TIMEOUT, Firewall, Internet, Nat, Site
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 
@@ -27,7 +27,7 @@ class Street:
             Site("desk", ("192.168.2.2",), office),
             Site("lab", ("192.168.2.3",), office),
             Site("phone", ("192.168.1.2",), Nat(outside="198.51.100.4", keeps_ports=False)),
-            Site("walled", ("192.0.2.2", "2001:db8::2"), firewall=Gate()),
+            Site("walled", ("192.0.2.2", "2001:db8::2"), firewall=Firewall()),
             Site("deaf", ("192.0.2.3",), udp=False),
         ]
         for site in sites:
@@ -62,7 +62,7 @@ def test_nats_let_in_answers_and_nothing_else_and_forget_them() -> None:
     assert outside == Endpoint("198.51.100.1", PORT)
     assert street.send("server", outside) == ("home", Endpoint("192.0.2.1", PORT))
     assert street.send("walled", outside) is None
-    street.clock.now = 2 * MAPPED
+    street.clock.now = 2 * MAPPING_TIMEOUT
     assert street.send("server", outside) is None
 
 

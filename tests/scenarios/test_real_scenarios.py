@@ -22,10 +22,9 @@ from scenarios.playing.statuses import BEYOND, INTERRUPTED
 from scenarios.playing.traffic import Traffic
 from scenarios.playing.verdicts import Play
 from scenarios.real import pinger
-from scenarios.real.abilities import Abilities, find_out
 from scenarios.real.consoles import SILENT, Answer, Console
 from scenarios.real.hosts import Host, World
-from scenarios.real.limits import limits
+from scenarios.real.limits import Abilities, find_out, limits
 from scenarios.real.reactor import Reactor
 from scenarios.real.stage import RealStage
 from scenarios.real.underlay import Link, Links, Underlay
@@ -101,7 +100,7 @@ lasts: 1 s
     done = really_played(script, 6, able)
     assert failed(done) == []
     assert all(volume > 0 for _, volume in done.sent.values())
-    assert any(gone for _, _, _, gone, _ in done.seen["changes"])
+    assert any(gone for _, _, _, gone, _ in done.observations.changes)
 
 
 def test_a_run_that_is_interrupted_leaves_nothing(able: Abilities, tmp_path: Path) -> None:
@@ -287,10 +286,10 @@ import time
 true_wall, true_monotonic = time.time, time.monotonic
 from pathlib import Path
 from scenarios import wrong_clocks
-wrong_clocks.LOOK = 0.0
+wrong_clocks.POLL_INTERVAL = 0.0
 said = Path({str(said)!r})
 said.write_text("0 1")
-wrong_clocks.mislead(str(said))
+wrong_clocks.install(str(said))
 from time import monotonic
 assert abs(time.time() - true_wall()) < 1
 before = monotonic()
@@ -330,9 +329,9 @@ def test_an_outage_lasts_from_the_first_packet_that_is_lost_to_the_first_that_is
             answered()
 
     traffic = Traffic(send, reactor.call, time.monotonic)
-    traffic.begin((("one", "other"),), 0.1)
+    traffic.begin("test", (("one", "other"),), 0.1)
     assert reactor.run(20, lambda: sent >= 9)
-    lasted, what = traffic.longest()
+    lasted, what = traffic.longest_outage()
     assert lasted >= 0.39
     assert what.startswith("one had no answer from other")
     reactor.close()

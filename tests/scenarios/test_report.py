@@ -1,28 +1,25 @@
-"""The report of a run: a browser shows the content of the record, the page loads nothing else, and equal runs have
-equal pages."""
+"""The report of a run: a browser shows what happened, and the page loads nothing else."""
 
 from __future__ import annotations
 
 import zlib
 from base64 import b64decode
+from dataclasses import replace
 from pathlib import Path
 from struct import unpack
 from typing import TYPE_CHECKING, Any
 
-import orjson
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scenarios.playing import run_record
-from scenarios.playing.director import Director
+from scenarios.planned_runs import Run
 from scenarios.reports import report
 from scenarios.reports.liveness_raster import ALIVE, COLUMNS, KNOWN, OUTSIDE, SHADES, UNKNOWN, WRONG, raster
 from scenarios.reports.markup import picture
-from scenarios.reports.run import told
+from scenarios.reports.run import RunData
+from scenarios.run import play
 from scenarios.script.reading import parse
-from scenarios.simulated.stage import SimulatedStage
-from smeg.errors import LocalError
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser
@@ -54,19 +51,15 @@ expect:
 """
 
 
-def recorded(folder: Path, text: str = SCRIPT, nodes: int = 9, seed: int = 1) -> Path:
-    script = parse(text, "made.yaml")
-    stage = SimulatedStage(script, nodes, seed)
-    done = Director(script, stage, nodes, seed).play()
-    run = run_record.Run(script, nodes, seed, "simulated")
-    record = folder / f"{run.name}.json"
-    run_record.write(record, run, stage.limits(script), done)
-    return record
+def run_data(text: str = SCRIPT, nodes: int = 9, seed: int = 1) -> RunData:
+    run = Run(parse(text, "made.yaml"), nodes, seed, "simulated")
+    done, limits = play(run, quiet=True)
+    return RunData(run, limits, done)
 
 
 @pytest.fixture(scope="module")
-def record(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return recorded(tmp_path_factory.mktemp("run"))
+def run() -> RunData:
+    return run_data()
 
 
 def moments(row: bytes, begin: float, end: float, span: float) -> set[int]:
@@ -77,9 +70,9 @@ def moments(row: bytes, begin: float, end: float, span: float) -> set[int]:
 @pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_a_browser_shows_the_run_from_a_file_and_asks_for_nothing_else(
-    browser: Browser, record: Path, scheme: Any
+    browser: Browser, run: RunData, scheme: Any, tmp_path: Path
 ) -> None:
-    written = report.write(record)
+    written = report.write(tmp_path / "made.json", run)
     context = browser.new_context(color_scheme=scheme)
     page = context.new_page()
     wrong: list[str] = []
@@ -103,24 +96,17 @@ def test_a_browser_shows_the_run_from_a_file_and_asks_for_nothing_else(
     assert wrong == []
 
 
-def test_a_page_is_whole_without_its_script_and_names_no_other_place(record: Path) -> None:
-    page = report.page(orjson.loads(record.read_bytes()), record.name)
+def test_a_page_is_whole_without_its_script_and_names_no_other_place(run: RunData) -> None:
+    page = report.page(run, "made.json")
     marked, _, _ = page.partition("<script")
-    for verdict in orjson.loads(record.read_bytes())["verdicts"]:
-        assert verdict["about"].partition(": ")[2] in marked
+    for verdict in run.play.verdicts:
+        assert verdict.about.partition(": ")[2] in marked
     assert "<b>one" not in page
     assert not any(f'{key}="http' in page or f"{key}='http" in page for key in ("src", "href"))
     assert "url(" not in page
 
 
-def test_equal_seeds_make_equal_pages_and_another_seed_another(tmp_path: Path, record: Path) -> None:
-    first = report.write(record).read_bytes()
-    assert report.write(recorded(tmp_path / "again")).read_bytes() == first
-    assert report.write(recorded(tmp_path / "other", seed=2)).read_bytes() != first
-
-
-def test_the_raster_shows_hosts_that_were_down_when_that_was_known_and_late_observers(record: Path) -> None:
-    run = told(orjson.loads(record.read_bytes()))
+def test_the_raster_shows_hosts_that_were_down_when_that_was_known_and_late_observers(run: RunData) -> None:
     seen = raster(run)
     rows = {names[0]: row for names, row in zip(seen.hosts, seen.rows, strict=True)}
     dead = rows["peers-2"]
@@ -131,14 +117,6 @@ def test_the_raster_shows_hosts_that_were_down_when_that_was_known_and_late_obse
     assert moments(rows["guests-1"], 0.5, 14.5, run.span) == {OUTSIDE}
     assert set(rows["peers-1"]) == {ALIVE}
     assert not any(value >= WRONG for value in rows["guests-1"])
-
-
-def test_a_file_that_is_no_record_or_has_no_story_makes_no_page(record: Path) -> None:
-    said = orjson.loads(record.read_bytes())
-    del said["story"]
-    for wrong in (said, {}, {**said, "story": {"meshes": 5}}):
-        with pytest.raises(LocalError, match="cannot create a report"):
-            report.page(wrong, record.name)
 
 
 CALM = """
@@ -152,36 +130,36 @@ lasts: 20 s
 """
 
 
-def test_the_end_of_a_fault_is_drawn_as_a_moment_and_not_as_a_fault(tmp_path: Path) -> None:
-    run = told(orjson.loads(recorded(tmp_path, CALM, nodes=4).read_bytes()))
+def test_the_end_of_a_fault_is_drawn_as_a_moment_and_not_as_a_fault() -> None:
+    run = run_data(CALM, nodes=4)
     assert [(event.name, event.at, event.until, event.ends) for event in run.events] == [
         ("rain", 1.0, 9.0, False), ("sun", 9.0, 9.0, True), ("ease", 12.0, 12.0, True), ("once", 14.0, 14.0, True),
     ]  # fmt: skip
-    drawn = report.page(orjson.loads(recorded(tmp_path, CALM, nodes=4).read_bytes()), "calm.json")
+    drawn = report.page(run, "calm.json")
     assert "sun: loss ends for everyone" in drawn
     assert "once: duplicate ends<" in drawn
 
 
-def test_of_a_run_of_which_nothing_was_expected_no_success_is_claimed(tmp_path: Path) -> None:
-    page = report.page(orjson.loads(recorded(tmp_path, CALM, nodes=4).read_bytes()), "calm.json")
+def test_of_a_run_of_which_nothing_was_expected_no_success_is_claimed() -> None:
+    page = report.page(run_data(CALM, nodes=4), "calm.json")
     assert 'class="verdict none">nothing was expected<' in page
     assert "✓" not in page
     assert "What had to hold" not in page
 
 
-def test_a_page_says_how_its_run_is_repeated_whatever_its_names_are(record: Path) -> None:
-    said = orjson.loads(record.read_bytes())
-    page = report.page({**said, "source": "my case.yaml", "patience": 2.5}, "my case-simulated-9-1.json")
+def test_a_page_says_how_its_run_is_repeated_whatever_its_names_are(run: RunData) -> None:
+    origin = replace(run.origin, script=replace(run.origin.script, source="folder/my case.yaml"), patience=2.5)
+    page = report.page(RunData(origin, run.limits, run.play), "my case-simulated-9-1.json")
     assert "smeg-scenario replay &#x27;my case-simulated-9-1.json&#x27;<" in page
     assert "smeg-scenario run &#x27;my case.yaml&#x27; --nodes 9 --seed 1 --patience 2.5<" in page
 
 
-def test_two_events_of_one_verb_are_two_each_with_its_own_time(tmp_path: Path) -> None:
+def test_two_events_of_one_verb_are_two_each_with_its_own_time() -> None:
     text = """
 hosts: {peers: {count: 5}}
 timeline: [{at: 1 s, pause: {hosts: peers-2, lasts: 5 s}}, {at: 20 s, pause: {hosts: peers-3, lasts: 2 s}}]
 """
-    first, second = told(orjson.loads(recorded(tmp_path, text, 5).read_bytes())).events
+    first, second = run_data(text, 5).events
     assert (first.hosts, second.hosts) == (("peers-2",), ("peers-3",))
     assert (first.at, first.until, second.at, second.until) == pytest.approx((1.0, 6.0, 20.0, 22.0), abs=0.2)
 

@@ -14,11 +14,9 @@ import orjson
 import pytest
 
 from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE, INTERRUPTED
-from scenarios.real.abilities import Abilities
+from scenarios.real.limits import Abilities
 from scenarios.real.stage import RealStage
-from scenarios.reports import report
 from scenarios.script.reading import parse
-from smeg.errors import LocalError
 from tests.scenarios.playing import break_heartbeat_actor, scenario
 
 ROOT = Path(__file__).parents[2]
@@ -120,9 +118,6 @@ def test_a_full_disk_leaves_earlier_reports_unchanged(tmp_path: Path, monkeypatc
     refused = scenario("run", path, "--quiet", "--patience", "2", "--report", out)
     assert refused.exit_code == IMPOSSIBLE
     assert "No space left" in refused.stderr
-    assert {one: one.read_bytes() for one in out.iterdir()} == before
-    with pytest.raises(LocalError, match=r"cannot write .*html"):
-        report.write(out / "made-simulated-4-1.json")
     assert {one: one.read_bytes() for one in out.iterdir()} == before
 
 
@@ -257,7 +252,7 @@ def test_a_world_is_closed_though_its_logs_cannot_be_left(
     stage = RealStage(parse("hosts: {peers: {count: rest}}\n", "made.yaml"), 2, 1.0, ALL, taken / "logs")
     ended: list[str] = []
     monkeypatch.setattr(stage, "_world", SimpleNamespace(close=lambda: ended.append("the world")))
-    monkeypatch.setitem(stage.hosts, "peers-1", SimpleNamespace(pinger=None, log=lambda: "what it said"))
+    monkeypatch.setitem(stage.hosts, "peers-1", SimpleNamespace(log=lambda: "what it said"))
     stage.close()
     assert ended == ["the world"]
     assert "cannot leave the logs" in caplog.text

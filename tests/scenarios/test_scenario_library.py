@@ -16,7 +16,7 @@ from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Case, Outcome, attempt
-from scenarios.searching.shrinking import Shrinking, Shrunk
+from scenarios.searching.shrinking import Shrinker, Shrunk
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.documents.keys import NodeKey
 from smeg.liveness import failure_detector
@@ -58,7 +58,7 @@ def shrunk(name: str, nodes: int, check: str) -> Shrunk:
     script, _ = read(path)
     tried = ((case, attempt(case)) for case in (Case(script, nodes, seed) for seed in range(1, 9)))
     case, outcome = next((case, outcome) for case, outcome in tried if check in outcome.failures)
-    found = Shrinking(case, Outcome({check: outcome.failures[check]}), attempt, tries=60).shrink()
+    found = Shrinker(case, Outcome({check: outcome.failures[check]}), attempt, tries=60).shrink()
     assert check in found.outcome.failures
     return found
 

@@ -16,7 +16,7 @@ from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
 from scenarios.script.files import LIBRARY
 from scenarios.script.model import Script
 from scenarios.script.reading import parse
-from scenarios.simulated.later_version import UNKNOWN_WORD
+from scenarios.simulated.gossip import UNKNOWN_WORD
 from scenarios.simulated.stage import SimulatedStage
 from tests.scenarios.playing import HOSTS, break_heartbeat_actor, failed, played, scenario, verdict
 
@@ -44,7 +44,7 @@ timeline:
     wait: 4 s
     start: down
 """)
-    off, second, first, last = done.done
+    off, second, first, last = done.events
     assert (off.at, second.at) == pytest.approx((3.0, 5.0))
     assert 2.0 < first.at - second.at < 6.0, "a power cut is known after some seconds"
     assert last.at >= first.at + 4.0
@@ -63,7 +63,7 @@ expect:
 lasts: 5 s
 """, nodes=7)  # fmt: skip
     assert done.held
-    told = [(at, gone, back) for at, host, _, gone, back in done.seen["changes"] if host == "peers-5"]
+    told = [(at, gone, back) for at, host, _, gone, back in done.observations.changes if host == "peers-5"]
     gone = [(at, name) for at, names, _ in told for name in names]
     assert [name for _, name in gone] == ["peers-1", "peers-2", "peers-3", "peers-4"]
     ends = [at for at, name in gone][:3]
@@ -71,7 +71,7 @@ lasts: 5 s
 
 
 def test_a_condition_that_never_holds_fails_the_run_and_ends_its_timeline(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("scenarios.playing.director.PATIENCE", 5.0)
+    monkeypatch.setattr("scenarios.playing.director.CONDITION_TIMEOUT", 5.0)
     done = played("""
 timeline:
   - partition: [[peers], [rest]]
@@ -181,7 +181,7 @@ expect:
   at-end: [converged, {no-interface-left: peers-3}]
 """)
     assert failed(done) == []
-    assert set(done.seen["noticed"]) == {"evicted"}
+    assert set(done.observations.note_counts) == {"evicted"}
 
 
 def test_a_host_whose_certificate_expired_is_no_member_and_is_told_so() -> None:
@@ -209,7 +209,7 @@ expect:
       after: all
 """, hosts=hosts)  # fmt: skip
     assert failed(done) == []
-    told = {(host, what) for _, host, what in done.seen["notes"]}
+    told = {(host, what) for _, host, what in done.observations.notes}
     assert {host for host, what in told if what == "membership-expired"} == {"guests-1", "guests-2"}
 
 
@@ -222,9 +222,9 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
     done = Director(script, stage, 7, 1).play()
     assert done.held
     assert UNKNOWN_WORD in heard
-    core = stage._membership(stage.players["peers-2"], stage.ids["demo"])
-    assert core is not None
-    said = [record.raw for record in core.ledger.replica.records.values()]
+    ledger = stage.ledger("peers-2", "demo")
+    assert ledger is not None
+    said = [record.raw for record in ledger.replica.records.values()]
     assert sum(b'"later":"what nobody knows"' in raw for raw in said) == 3
 
 
@@ -236,9 +236,8 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
     assert Director(script, stage, 7, 1).play().held
     assert moved.address != before
     for name in stage.players:
-        seat = stage.players[name].mesh_views[stage.ids["demo"]]
-        assert seat.members is not None
-        assert [place.host for place in seat.members.members[moved.key].record.gossip] == [moved.address]
+        members = stage.players[name].mesh_views[stage.ids["demo"]].members
+        assert [endpoint.host for endpoint in members[moved.key].record.gossip] == [moved.address]
 
 
 def test_an_exit_that_withdraws_is_left_for_the_other() -> None:

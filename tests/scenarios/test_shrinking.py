@@ -17,7 +17,7 @@ from scenarios.script.writing import write
 from scenarios.searching.attempt import Case, Outcome, attempt
 from scenarios.searching.drawing import draw
 from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
-from scenarios.searching.shrinking import Shrinking, Shrunk, story
+from scenarios.searching.shrinking import Shrinker, Shrunk, header_comment
 from tests.builders import QUICK
 from tests.scenarios.playing import scenario
 
@@ -51,7 +51,7 @@ def failing(when: Callable[[Script, int], bool], check: str = "no-live-node-prun
 
 def shrunk(play: Callable[..., Outcome], script: Script = SCRIPT, tries: int = 500) -> Shrunk:
     case = Case(script, 50, 3)
-    return Shrinking(case, play(case), play, tries).shrink()
+    return Shrinker(case, play(case), play, tries).shrink()
 
 
 def verbs(script: Script) -> list[str]:
@@ -123,7 +123,7 @@ expect:
     - {known-by-all: other, within: 1 s, after: other}
 """
     case = Case(parse(text, "made.yaml"), 5, 1)
-    found = Shrinking(case, attempt(case), attempt, 30).shrink()
+    found = Shrinker(case, attempt(case), attempt, 30).shrink()
     assert [one.after for one in found.case.script.expect] == ["other"]
     assert [event.name for event in found.case.script.timeline] == ["other"]
 
@@ -140,7 +140,7 @@ def test_ctrl_c_returns_the_smallest_script_so_far() -> None:
     found = shrunk(play)
     assert found.interrupted
     assert found.case == runs[4]
-    assert "in 5 runs (interrupted)" in story(found, runs[0], Path("small.yaml"))[0]
+    assert "in 5 runs (interrupted)" in header_comment(found, runs[0], Path("small.yaml"))[0]
 
 
 def test_failures_are_in_the_order_in_which_they_came() -> None:

@@ -13,7 +13,7 @@ from scenarios.playing.statuses import FAILED, HELD, IMPOSSIBLE
 from scenarios.real.hosts import children
 from scenarios.script.reading import parse
 from scenarios.searching.attempt import Case, Outcome, attempt
-from scenarios.searching.soaking import MOST_KEPT, Account, load, save
+from scenarios.searching.soaking import MOST_KEPT, SoakState, load, save
 from smeg.errors import LocalError
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
@@ -56,7 +56,7 @@ def test_a_folder_that_cannot_be_written_is_found_before_anything_is_played(tmp_
 
 
 def test_an_account_adds_up() -> None:
-    account = Account(1, 1)
+    account = SoakState(1, 1)
     account.add(1, Outcome({}, 1800.0, Counter({"kill": 2, "start": 2})))
     account.add(2, Outcome({"converged": "not"}, 1800.0, Counter({"kill": 1})))
     assert (account.hours, account.faults, account.scripts, account.following) == (1.0, 3, 2, 3)
@@ -76,8 +76,8 @@ def test_a_file_that_is_no_account_is_refused(tmp_path: Path, content: str) -> N
     assert "not the report of a soak" in refused.stderr
     with pytest.raises(LocalError):
         load(tmp_path, 1)
-    save(Account(3, 4), tmp_path)
-    assert load(tmp_path, 1) == Account(3, 4)
+    save(SoakState(3, 4), tmp_path)
+    assert load(tmp_path, 1) == SoakState(3, 4)
 
 
 # The result of an attempt.
@@ -113,7 +113,7 @@ def test_an_event_that_cannot_be_is_a_kind_of_failure() -> None:
 
 
 def test_the_command_says_how_to_repeat_a_failure(tmp_path: Path) -> None:
-    save(Account(1, 8, 10.0, 7, {"kill": 1}, {"7": {"converged": "eventually: converged: not"}}), tmp_path)
+    save(SoakState(1, 8, 10.0, 7, {"kill": 1}, {"7": {"converged": "eventually: converged: not"}}), tmp_path)
     said = scenario("soak", "--minutes", "0", "--keep", str(tmp_path))
     assert said.exit_code == FAILED
     assert "drawn-7: eventually: converged: not" in said.stdout

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from scenarios.playing.director import Director
-from scenarios.playing.stage import Seen
+from scenarios.playing.stage import DaemonView
 from scenarios.script.reading import parse
 from scenarios.simulated.stage import SimulatedStage
 from tests.scenarios.playing import HOSTS, failed, played, verdict
@@ -21,10 +21,10 @@ class TellsLate(SimulatedStage):
 
     until = 0.0
 
-    def seen(self, host: str, mesh: str) -> Seen | None:
+    def seen(self, host: str, mesh: str) -> DaemonView | None:
         seen = super().seen(host, mesh)
         news = host == "peers-2" and 10.0 <= self.now < 10.0 + self.until
-        return replace(seen, knows="news") if news and seen is not None else seen
+        return replace(seen, digest="news") if news and seen is not None else seen
 
 
 @pytest.mark.parametrize(("until", "held"), [(2.0, True), (4.0, False)])
@@ -115,7 +115,7 @@ expect: {at-end: [converged, one-leader]}
 lasts: 90 s
 """, nodes=4, hosts="hosts: {peers: {count: 4, certified: 1 h}}\n")  # fmt: skip
     assert failed(done) == []
-    assert done.seen["noticed"] == {"membership-ending": 3, "membership-expired": 3}
+    assert done.observations.note_counts == {"membership-ending": 3, "membership-expired": 3}
 
 
 def test_a_partition_with_all_on_one_side_cannot_be() -> None:
@@ -395,4 +395,4 @@ timeline:
 expect: {{eventually: [{{converged: , within: 15 s, after: {last}}}, {{converged: , within: 40 s, after: resume}}]}}
 """)
     assert failed(done) == []
-    assert done.story["after"][1][0] == becomes
+    assert done.series.after["peers-2"].state == becomes
