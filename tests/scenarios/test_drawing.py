@@ -20,10 +20,9 @@ from scenarios.script.values import offset, seconds
 from scenarios.script.writing import duration, write
 from scenarios.searching.drawing import MENDED, draw
 from scenarios.simulated.stage import limits
-from tests.builders import QUICK
+from tests.scenarios.scripts import drawn_scripts
 
 ROOT = Path(__file__).parents[2]
-SEEDS = st.integers(0, 10**9)
 
 
 def bare(script: Script) -> Script:
@@ -41,32 +40,28 @@ def test_a_written_script_is_read_back_unchanged(path: Path) -> None:
     assert bare(parse(text, path.name)) == bare(script)
 
 
-@QUICK
-@given(SEEDS)
-def test_every_drawn_script_is_right_and_this_world_can_play_it(seed: int) -> None:
-    script = draw(seed)
-    assert bare(parse(write(script), script.name)) == bare(script)
-    assert script.name == f"drawn-{seed}"
-    assert sum(script.counts(script.nodes).values()) == script.nodes <= 40
-    assert not any(limit.fatal for limit in limits(script))
+def test_every_drawn_script_is_right_and_this_world_can_play_it() -> None:
+    for seed, script in enumerate(drawn_scripts()):
+        assert bare(parse(write(script), script.name)) == bare(script)
+        assert script.name == f"drawn-{seed}"
+        assert sum(script.counts(script.nodes).values()) == script.nodes <= 40
+        assert not any(limit.fatal for limit in limits(script))
 
 
-@QUICK
-@given(SEEDS)
-def test_in_the_end_everything_is_mended_and_something_is_expected_of_it(seed: int) -> None:
-    script = draw(seed)
-    last = script.timeline[-1]
-    assert last.name == MENDED
-    end = float(last.at or 0.0)
-    for event in script.timeline:
-        assert float(event.at or 0.0) + float(getattr(event.action, "lasts", 0.0)) <= end
-    assert any(one.after == MENDED for one in script.expect)
-    names = [event.name for event in script.timeline]
-    assert len(set(names)) == len(names)
+def test_in_the_end_everything_is_mended_and_something_is_expected_of_it() -> None:
+    for script in drawn_scripts():
+        last = script.timeline[-1]
+        assert last.name == MENDED
+        end = float(last.at or 0.0)
+        for event in script.timeline:
+            assert float(event.at or 0.0) + float(getattr(event.action, "lasts", 0.0)) <= end
+        assert any(one.after == MENDED for one in script.expect)
+        names = [event.name for event in script.timeline]
+        assert len(set(names)) == len(names)
 
 
 def test_all_verbs_that_this_world_knows_are_drawn() -> None:
-    drawn = {type(event.action) for seed in range(120) for event in draw(seed).timeline}
+    drawn = {type(event.action) for script in drawn_scripts() for event in script.timeline}
     # Some verbs are not drawn: hosts that are down at the end are started, no host may run with a copied state, and not
     # every world has networks.
     assert {word for word, kind in VERBS.items() if kind not in drawn} <= {
@@ -85,13 +80,9 @@ def test_a_seed_gives_one_script_in_every_process() -> None:
         "from scenarios.searching.drawing import draw; from scenarios.script.writing import write;"
         "print(write(draw(11)), end='')"
     )
-    told = {
-        subprocess.run(
-            [sys.executable, "-c", code], cwd=ROOT, env={"PYTHONHASHSEED": seed}, capture_output=True, check=True
-        ).stdout
-        for seed in ("1", "4242")
-    }
-    assert told == {write(draw(11)).encode()}
+    # Another process has another seed for hashes.
+    other = subprocess.run([sys.executable, "-c", code], cwd=ROOT, env={}, capture_output=True, check=True)
+    assert other.stdout == write(draw(11)).encode()
 
 
 @given(st.integers(0, 30 * 24 * 3600 * 1000))

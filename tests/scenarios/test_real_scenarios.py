@@ -8,8 +8,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -19,7 +17,6 @@ from hypothesis import strategies as st
 
 from scenarios.planned_runs import Run
 from scenarios.playing.statuses import BEYOND, INTERRUPTED
-from scenarios.playing.traffic import Traffic
 from scenarios.playing.verdicts import Play
 from scenarios.real import pinger
 from scenarios.real.consoles import SILENT, Answer, Console
@@ -146,33 +143,33 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_told_to_be(able: Abilities) 
         underlay = Underlay(world, [one, two, three], able.netem, slows=True)
         links = underlay.links
 
-        def told(**said: object) -> None:
+        def apply(**said: object) -> None:
             for name, value in said.items():
                 setattr(links, name, value)
             underlay.apply()
 
-        told()
+        apply()
         assert len(rtts(one, two)) == 5
         links.by_name[two.link].delays["own"] = 0.15
-        told()
+        apply()
         assert min(rtts(one, two)) >= 295, "both ways"
         assert min(rtts(one, three)) < 290
         links.by_name[two.link].delays["own"] = 0.0
-        told(sides=(frozenset([one.link]), frozenset([two.link, three.link])))
+        apply(sides=(frozenset([one.link]), frozenset([two.link, three.link])))
         assert rtts(one, two, 1) == []
         assert len(rtts(two, three)) == 5
-        told(sides=())
+        apply(sides=())
         links.by_name[two.link].mute = True
-        told()
+        apply()
         assert rtts(one, two, 1) == []
         links.by_name[two.link].mute = False
-        links.by_name[two.link].losses["deed"] = 1.0
-        told()
+        links.by_name[two.link].losses["fault"] = 1.0
+        apply()
         assert rtts(one, two, 1) == []
-        links.by_name[two.link].losses["deed"] = 0.0
-        told(duplicate=1.0)
+        links.by_name[two.link].losses["fault"] = 0.0
+        apply(duplicate=1.0)
         assert len(rtts(one, two)) > 5
-        told(duplicate=0.0)
+        apply(duplicate=0.0)
         underlay.cut(two.link, "down")
         assert rtts(one, two, 1) == []
         underlay.cut(two.link, "up")
@@ -236,8 +233,8 @@ LINKS = st.builds(
     mute=st.booleans(),
     deaf=st.booleans(),
     without_udp=st.booleans(),
-    losses=st.dictionaries(st.sampled_from(["own", "deed"]), st.floats(0, 1)),
-    delays=st.dictionaries(st.sampled_from(["own", "deed"]), st.floats(0, 5)),
+    losses=st.dictionaries(st.sampled_from(["own", "fault"]), st.floats(0, 1)),
+    delays=st.dictionaries(st.sampled_from(["own", "fault"]), st.floats(0, 5)),
 )
 
 
@@ -256,7 +253,7 @@ def test_filter_rules_name_exactly_the_hosts_that_are_cut_off(links: list[Link],
 
 
 def test_netem_is_told_of_delays_both_ways_and_of_the_rest_once() -> None:
-    links = Links({"host1": Link(delays={"own": 0.3, "deed": 0.2}), "host2": Link()}, reordered=0.1, duplicate=0.05)
+    links = Links({"host1": Link(delays={"own": 0.3, "fault": 0.2}), "host2": Link()}, reordered=0.1, duplicate=0.05)
     assert links.from_host("host1") == ["delay", "500ms"]
     assert links.towards_host("host1") == ["delay", "500ms", "20ms", "duplicate", "5%"]
     assert links.from_host("host2") == []
@@ -285,7 +282,7 @@ def test_wrong_clocks_mislead_a_whole_process_and_the_monotonic_one_never_jumps(
 import time
 true_wall, true_monotonic = time.time, time.monotonic
 from pathlib import Path
-from scenarios import wrong_clocks
+from scenarios.real import wrong_clocks
 wrong_clocks.POLL_INTERVAL = 0.0
 said = Path({str(said)!r})
 said.write_text("0 1")
@@ -315,23 +312,4 @@ def test_each_request_to_a_daemon_that_does_not_answer_times_out(tmp_path: Path)
     assert reactor.run(20, lambda: len(answers) == 2)
     assert [one.code for one in answers if isinstance(one, Problem)] == [SILENT, SILENT]
     assert not console.busy
-    reactor.close()
-
-
-def test_an_outage_lasts_from_the_first_packet_that_is_lost_to_the_first_that_is_answered() -> None:
-    reactor = Reactor()
-    sent = 0
-
-    def send(sender: str, to: str, answered: Callable[[], None]) -> None:
-        nonlocal sent
-        sent += 1
-        if not 3 <= sent <= 6:
-            answered()
-
-    traffic = Traffic(send, reactor.call, time.monotonic)
-    traffic.begin("test", (("one", "other"),), 0.1)
-    assert reactor.run(20, lambda: sent >= 9)
-    lasted, what = traffic.longest_outage()
-    assert lasted >= 0.39
-    assert what.startswith("one had no answer from other")
     reactor.close()

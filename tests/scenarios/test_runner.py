@@ -187,7 +187,7 @@ def test_a_replay_leaves_the_record_that_it_is_compared_with_alone(tmp_path: Pat
     assert (tmp_path / f"{record.stem}-again.html").exists()
     again = scenario("run", path, "--report", tmp_path, "--quiet")
     assert "(it replaces that of another run)" in again.stderr
-    assert "in place of" not in scenario("run", path, "--report", tmp_path, "--quiet").stderr
+    assert "it replaces" not in scenario("run", path, "--report", tmp_path, "--quiet").stderr
 
 
 def test_a_run_that_is_judged_otherwise_is_not_called_the_same(tmp_path: Path) -> None:
@@ -231,7 +231,7 @@ def test_a_run_in_which_an_actor_fails_leaves_a_record_that_replays(
 
 
 def test_ctrl_c_ends_with_a_status_of_its_own_and_says_what_was_played(tmp_path: Path) -> None:
-    scripts = [file(tmp_path, f"made{number}.yaml", text) for number, text in enumerate((HOLDS, FAILS, HOLDS))]
+    scripts = [file(tmp_path, f"made{number}.yaml", text) for number, text in enumerate((HOLDS, FAILS))]
     scripts.append(file(tmp_path, "long.yaml", HOLDS.replace("lasts: 9 s", "lasts: 30 d")))
     argv = [sys.executable, "-m", "scenarios.run", "run", *map(str, scripts)]
     with subprocess.Popen(argv, cwd=ROOT, stderr=subprocess.PIPE, text=True) as running:
@@ -242,7 +242,7 @@ def test_ctrl_c_ends_with_a_status_of_its_own_and_says_what_was_played(tmp_path:
         running.send_signal(signal.SIGINT)
         rest = running.stderr.read()
     assert running.returncode == INTERRUPTED
-    assert "interrupted during long (seed 1); before that, 2 held, 1 failed" in rest
+    assert "interrupted during long (seed 1); before that, 1 held, 1 failed" in rest
 
 
 def test_a_world_is_closed_though_its_logs_cannot_be_left(

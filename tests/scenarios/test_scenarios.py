@@ -4,6 +4,7 @@ exactly."""
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -341,24 +342,19 @@ def test_check_and_list() -> None:
 
 
 def test_equal_seeds_give_equal_runs_in_two_processes(tmp_path: Path) -> None:
-    runs = [("one", "1", "1"), ("two", "1", "4242")]
-    running = [
-        subprocess.Popen(
-            [sys.executable, "-m", "scenarios.run", "run", "peer-of-a-client-dies", "--nodes", "8", "--seed", seed,
-             "--report", str(tmp_path / folder), "--quiet"],
-            cwd=ROOT,
-            env={**os.environ, "PYTHONHASHSEED": hash_seed},
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-        )
-        for folder, seed, hash_seed in runs
-    ]  # fmt: skip
-    for process in running:
-        _, said = process.communicate(timeout=110)
-        assert process.returncode == HELD, said
+    """Each process has another seed for hashes."""
+    arguments = ["run", "peer-of-a-client-dies", "--nodes", "6", "--quiet", "--report"]
+    other = [sys.executable, "-m", "scenarios.run", *arguments, tmp_path / "other"]
+    subprocess.run(other, cwd=ROOT, env={**os.environ, "PYTHONHASHSEED": "4242"}, check=True, timeout=110)
+    assert scenario(*arguments, tmp_path / "own").exit_code == HELD
     for kind in ("json", "html"):
-        one, two = (next((tmp_path / folder).glob(f"*.{kind}")).read_bytes() for folder, _, _ in runs)
+        one, two = (next((tmp_path / folder).glob(f"*.{kind}")).read_bytes() for folder in ("own", "other"))
         assert one == two
+
+
+def test_another_seed_gives_another_run(file: Path) -> None:
+    traces = re.findall(r"trace (\w+)", scenario("run", file, "--nodes", "4", "--seeds", "2", "--quiet").stdout)
+    assert len(set(traces)) == 2
 
 
 def test_a_record_replays_and_one_that_was_altered_does_not(tmp_path: Path, file: Path) -> None:

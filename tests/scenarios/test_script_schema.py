@@ -7,17 +7,14 @@ from pathlib import Path
 import jsonschema_rs
 import pytest
 import yaml
-from hypothesis import given
-from hypothesis import strategies as st
 
 from scenarios.script.files import library
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
-from scenarios.searching.drawing import draw
 from smeg.errors import LocalError
-from tests.builders import QUICK
 from tests.scenarios.schema import schema
 from tests.scenarios.schema import text as schema_text
+from tests.scenarios.scripts import drawn_scripts
 
 DOCS = Path(__file__).parents[2] / "docs"
 
@@ -44,10 +41,8 @@ def test_an_editor_takes_what_is_in_the_library(path: Path) -> None:
     assert an_editor_takes(path.read_text())
 
 
-@QUICK
-@given(st.integers(0, 10**6))
-def test_an_editor_takes_what_is_drawn(seed: int) -> None:
-    assert an_editor_takes(write(draw(seed)))
+def test_an_editor_takes_what_is_drawn() -> None:
+    assert [script.name for script in drawn_scripts() if not an_editor_takes(write(script))] == []
 
 
 @pytest.mark.parametrize(

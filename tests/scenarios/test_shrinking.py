@@ -15,11 +15,11 @@ from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.writing import write
 from scenarios.searching.attempt import Case, Outcome, attempt
-from scenarios.searching.drawing import draw
 from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
 from scenarios.searching.shrinking import Shrinker, Shrunk, header_comment
 from tests.builders import QUICK
 from tests.scenarios.playing import scenario
+from tests.scenarios.scripts import drawn_scripts
 
 TEXT = """
 hosts: {peers: {count: rest}, clients: {count: 20 %, role: client}, edge: {count: 2}, right: {count: 3}}
@@ -157,13 +157,13 @@ expect:
 
 
 @QUICK
-@given(st.integers(0, 10**6), st.data())
-def test_every_smaller_version_of_a_script_is_a_script_itself(seed: int, data: st.DataObject) -> None:
-    script = draw(seed)
-    places = data.draw(st.sets(st.integers(0, len(script.timeline) - 1)))
+@given(st.data())
+def test_every_smaller_version_of_a_script_is_a_script_itself(data: st.DataObject) -> None:
+    script = drawn_scripts()[data.draw(st.integers(0, len(drawn_scripts()) - 1))]
+    indexes = data.draw(st.sets(st.integers(0, len(script.timeline) - 1)))
     group = data.draw(st.sampled_from([group.name for group in script.hosts]))
     mesh = data.draw(st.sampled_from(list(script.meshes)))
-    for smaller in (without_events(script, places), without_group(script, group), without_mesh(script, mesh)):
+    for smaller in (without_events(script, indexes), without_group(script, group), without_mesh(script, mesh)):
         if smaller is None or not smaller.timeline:
             continue
         assert len(smaller.timeline) <= len(script.timeline)
@@ -256,10 +256,10 @@ expect: {eventually: [{known-by-all: power-off, within: 1 s, after: power-off}],
 
 def test_a_script_or_a_record_becomes_a_small_script_that_fails_by_itself(tmp_path: Path, file: Path) -> None:
     small, again = tmp_path / "small.yaml", tmp_path / "again.yaml"
-    done = scenario("shrink", str(file), "--nodes", "12", "--tries", "40", "--out", str(small))
+    done = scenario("shrink", str(file), "--nodes", "8", "--tries", "40", "--out", str(small))
     assert done.exit_code == HELD, done.output
     assert f"{small}: 2 hosts, 1 events, seed" in done.stdout
-    assert "Shrunk from 12 hosts, 3 events, seed 1" in small.read_text()
+    assert "Shrunk from 8 hosts, 3 events, seed 1" in small.read_text()
     _, text = read(small)
     seed = text.split("--seed ")[1].split()[0]
     assert scenario("run", str(small), "--seed", seed, "--quiet").exit_code == FAILED

@@ -8,21 +8,18 @@ from typing import Any
 import pytest
 
 from actors.device import DeviceActor
-from scenarios.playing.director import Director
 from scenarios.playing.verdicts import Play
-from scenarios.script.reading import parse
 from scenarios.simulated.simulated_host import SimulatedHost
-from scenarios.simulated.stage import SimulatedStage
 from smeg import messages as m
+from tests.scenarios.playing import played_on_stage
 
 HOSTS = "hosts: {peers: {count: rest}, clients: {count: 1, role: client, nat: yes}}\n"
 KEEPALIVE = 25.0
 """seconds between the keepalives of a daemon, unless it is configured otherwise."""
 
 
-def played(text: str, nodes: int = 6) -> Play:
-    script = parse(HOSTS + text, "made.yaml")
-    return Director(script, SimulatedStage(script, nodes, 1), nodes, 1).play()
+def played(text: str) -> Play:
+    return played_on_stage(text, hosts=HOSTS)[0]
 
 
 def found_after(done: Play, check: str = "reachable") -> float:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 
-from actors.virtual import WALL_START
+from actors.virtual import WALL_START, VirtualRuntime
 from scenarios.playing.mesh_commands import Invitations
+from scenarios.playing.traffic import Traffic
 from scenarios.playing.verdicts import Play
 from scenarios.script.reading import parse
 from scenarios.simulated.network import Link
@@ -66,6 +69,19 @@ def test_short_jumps_of_a_clock_add_up() -> None:
 # Traffic.
 
 
+def test_an_outage_lasts_from_the_first_packet_that_is_lost_to_the_first_that_is_answered() -> None:
+    runtime = VirtualRuntime(1)
+
+    def send(sender: str, to: str, answered: Callable[[], None]) -> None:
+        if not 2 <= runtime.time <= 5:
+            answered()
+
+    traffic = Traffic(send, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: runtime.time)
+    traffic.begin("test", [("one", "other")], 1.0)
+    runtime.run(9.0)
+    assert traffic.longest_outage() == (4.0, "one had no answer from other for 4.0 s from 2.0 s on")
+
+
 def test_no_outage_lasts_on_while_nothing_is_sent() -> None:
     done, _ = played("""
 timeline:
@@ -114,6 +130,24 @@ def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
         assert invitations.use(mesh, used.append)
         invitations.answered(mesh, None)
     assert used == [{"peer": "before"}]
+
+
+# Copies.
+
+
+def test_a_host_is_no_copy_of_itself_nor_of_nobody() -> None:
+    done, _ = played("""
+timeline:
+  - {copy-state: {hosts: peers-2, of: down}, as: nobody}
+  - {copy-state: {hosts: peers-2, of: peers-2}, as: itself}
+  - {copy-state: {hosts: peers-2, of: peers-3}, as: running}
+lasts: 0
+""")
+    assert failed(done) == [
+        "nobody: this was impossible: no host has a state to copy at this moment",
+        "itself: this was impossible: peers-2 would be a copy of itself",
+        "running: this was impossible: the daemon of peers-2 is up: stop it before its state is replaced",
+    ]
 
 
 # NATs.
