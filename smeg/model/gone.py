@@ -12,16 +12,16 @@ from smeg.model.members import Members
 
 KEPT = 256
 """former members that are remembered."""
-SURE = 4
+MIN_ID_LENGTH = 4
 """letters of an id that are enough to find a former member."""
-_FATES: Mapping[str, str] = {"leave": "has left", "evict": "was evicted from"}
+_REASONS: Mapping[str, str] = {"leave": "has left", "evict": "was evicted from"}
 
 
 class Gone:
-    __slots__ = ("_known",)
+    __slots__ = ("_former",)
 
     def __init__(self) -> None:
-        self._known: dict[NodeKey, tuple[str, str]] = {}
+        self._former: dict[NodeKey, tuple[str, str]] = {}
         """The name of each, and what became of it; the latest is last."""
 
     def see(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
@@ -30,17 +30,17 @@ class Gone:
         for node, why in gone:
             member = before.get(node)
             if member is not None:
-                self._known.pop(node, None)
-                self._known[node] = member.record.name, _FATES.get(why, "is no longer in")
-        while len(self._known) > KEPT:
-            del self._known[next(iter(self._known))]
+                self._former.pop(node, None)
+                self._former[node] = member.record.name, _REASONS.get(why, "is no longer in")
+        while len(self._former) > KEPT:
+            del self._former[next(iter(self._former))]
 
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
         the mesh."""
         begins = ids_beginning(text)
-        for node, (name, fate) in reversed(self._known.items()):
-            if name == spelt(text) or (len(text) >= SURE and begins(node)):
+        for node, (name, reason) in reversed(self._former.items()):
+            if name == spelt(text) or (len(text) >= MIN_ID_LENGTH and begins(node)):
                 hint = "it can join again with a new token: `smeg-cli invite`"
-                return LocalError("unknown-node", f"{name} {fate} {mesh}", hint)
+                return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)
         return None

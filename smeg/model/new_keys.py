@@ -74,7 +74,7 @@ class KeyRequest:
         )
 
     def is_proven(self, mesh: str, certified: CertifiedNode) -> bool:
-        """Whether the proof is valid for the node with this standing."""
+        """Whether the proof is valid for this node."""
         return proves_keys(self.proof, mesh, certified.node, self.wireguard, certified.curve)
 
     def former(self, certified: CertifiedNode, wall: int) -> FormerKey | None:

@@ -37,20 +37,20 @@ ShortNames = dict[tuple[Address | None, bytes], set[bytes]]
 def with_names(
     file: bytes,
     names: Iterable[Given],
-    known: Container[str],
+    resolvable: Container[str],
     hostname: str,
     meshes: MeshZones | None = None,
     zone: str = "smeg",
 ) -> bytes:
     """The hosts file with lines for exactly these names of members. New lines are added at the end.
 
-    `hostname` is the name of this host. `known` has the short names for which the host's resolver has other answers.
-    `meshes` are the meshes in which this node is or was.
+    `hostname` is the name of this host. `resolvable` has the short names for which the host's resolver has other
+    answers. `meshes` are the meshes in which this node is or was.
     """
     lines = BytesIO(file).readlines()
     others = _of_others(lines, meshes or {})
     taken = {*_NEVER, hostname.partition(".")[0].lower(), *_names(others)}
-    missing = {tuple(line.split()): line for line in _lines(names, taken, known, zone)}
+    missing = {tuple(line.split()): line for line in _lines(names, taken, resolvable, zone)}
     kept = b"".join(
         line if foreign_part != line and missing.pop(tuple(line.split()), b"") else foreign_part
         for line, foreign_part in zip(lines, others, strict=True)
@@ -70,9 +70,9 @@ def without(networks: Collection[IPv4Network | IPv6Network], names: Iterable[Giv
     ]
 
 
-def _lines(names: Iterable[Given], taken: set[str], known: Container[str], zone: str) -> Iterator[bytes]:
+def _lines(names: Iterable[Given], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
     for label, mesh, addresses in names:
-        short = "" if label in taken or label in known else f" {label}"
+        short = "" if label in taken or label in resolvable else f" {label}"
         taken.add(label)
         yield from (f"{address} {label}.{mesh}.{zone}{short} # ".encode() + MARK + b"\n" for address in addresses)
 

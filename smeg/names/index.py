@@ -1,13 +1,13 @@
-"""Finds the members of one mesh to which a label has_label, and those that offer a service.
+"""Finds the members of one mesh to which a label leads, and those that offer a service.
 
 Three kinds of labels lead to a member:
 
 - Its id. It follows from the node's key, so no other node can have it.
 - Its alias. If several members claim an alias, it belongs to the one with the lowest key, dead or alive. So the death
   of a member does not free its alias.
-- Its name, which can be chosen freely. It has_label to the live member that had it first, unless it is also an alias.
+- Its name, which can be chosen freely. It leads to the live member that had it first, unless it is also an alias.
 
-Only members that have changed are indexed again. A label has_label to a static client only if it has_label to no
+Only members that have changed are indexed again. A label leads to a static client only if it leads to no
 member (`device_names`). DNS messages are handled elsewhere.
 """
 
@@ -62,7 +62,7 @@ class MeshNames:
         return pruned != before
 
     def called(self, label: str) -> tuple[NodeKey, ...]:
-        """The members to which a label has_label, lowest key first."""
+        """The members to which a label leads, lowest key first."""
         key = self._ids.get(label)
         if key is not None:
             return (key,)
@@ -74,7 +74,7 @@ class MeshNames:
         return tuple(sorted(name_keepers(self.members, living or named))[:MOST])
 
     def has_label(self, label: str) -> bool:
-        """Whether a label has_label to any member or static client."""
+        """Whether a label leads to any member or static client."""
         return bool(self.called(label) or self.static_clients_called(label))
 
     def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
@@ -85,7 +85,7 @@ class MeshNames:
         return {protocol for _, protocol in self._services}
 
     def canonical(self, key: NodeKey) -> str:
-        """The best label that has_label only to this member."""
+        """The best label that leads only to this member."""
         record = self.members[key].record
         if record.card.alias and self.called(record.card.alias) == (key,):
             return record.card.alias
@@ -93,7 +93,7 @@ class MeshNames:
         return record.name if first and self.called(record.name) == (key,) else node_id(key)
 
     def static_clients_called(self, label: str) -> tuple[IPv6Address, ...]:
-        """The static clients to which a label has_label, if it has_label to no member."""
+        """The static clients to which a label leads, if it leads to no member."""
         if self.called(label):
             return ()
         found = self.static_clients.called(label)

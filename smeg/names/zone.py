@@ -114,7 +114,7 @@ class _Mesh:
 
 
 class Zone:
-    """`addresses` are addresses_of_kind of the server itself. `wall` returns seconds since 1970. A mesh is left out
+    """`addresses` are those of the server itself. `wall` returns seconds since 1970. A mesh is left out
     until it has started."""
 
     def __init__(
@@ -123,9 +123,9 @@ class Zone:
         self.apex = apex
         found = tuple(addresses)
         self._server: dict[str, tuple[Data, ...]] = {
-            kind: addresses_of_kind
+            kind: of_kind
             for kind, family in (("A", IPv4Address), ("AAAA", IPv6Address))
-            if (addresses_of_kind := tuple(each for each in found if isinstance(each, family)))
+            if (of_kind := tuple(each for each in found if isinstance(each, family)))
         }
         self._wall = wall
         self._meshes: dict[str, _Mesh] = {}
@@ -196,7 +196,7 @@ class Zone:
         return None
 
     def names(self) -> list[Name]:
-        """All names with records, except addresses_of_kind of the server itself."""
+        """All names with records, except those of the server itself."""
         found: list[Name] = []
         for mesh in self._started.values():
             index, mesh_label = mesh.index, self._label(mesh)

@@ -185,7 +185,7 @@ class RoutingTable:
 
     @property
     def paths(self) -> PathVector:
-        """The chosen routes to all prefixes, for inspection."""
+        """The path vector for forwarded packets, for inspection."""
         return self._table
 
     def _touch(self, mesh: str) -> RoutedMesh:

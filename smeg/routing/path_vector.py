@@ -189,13 +189,7 @@ class PathVector:
         """All advertised routes to a prefix that are not loops."""
         if prefix in self._behind or prefix in self._overlays:
             return []
-        meshes = self._meshes
-        advertisements = [
-            (mesh, advertisement)
-            for mesh, own_mesh in meshes.items()
-            for advertised in own_mesh.advertisements.values()
-            if (advertisement := advertised.get(prefix)) is not None
-        ]
+        meshes, advertisements = self._meshes, self._advertisements(prefix)
         if self._is_transit() and any(meshes[mesh].bridged for mesh, _ in advertisements):
             # Packets that others send through this node may only pass between the meshes that it bridges.
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if meshes[mesh].bridged]
@@ -214,12 +208,16 @@ class PathVector:
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)
-        advertised = (
-            advertisements.get(overlay)
-            for own_mesh in self._meshes.values()
-            for advertisements in own_mesh.advertisements.values()
-        )
-        return any(advertisement is not None and advertisement.overlay for advertisement in advertised)
+        return any(advertisement.overlay for _, advertisement in self._advertisements(overlay))
+
+    def _advertisements(self, prefix: IPv6Network) -> list[tuple[str, Advertisement]]:
+        """All advertisements for a prefix, each with its mesh."""
+        return [
+            (mesh, advertisement)
+            for mesh, own_mesh in self._meshes.items()
+            for advertised in own_mesh.advertisements.values()
+            if (advertisement := advertised.get(prefix)) is not None
+        ]
 
     def _within(self, overlays: Iterable[IPv6Network]) -> set[IPv6Network]:
         """The advertised prefixes that lie inside these."""
@@ -287,16 +285,11 @@ class PathVector:
         if towards is not None:
             beyond = towards != mesh and self._meshes[towards].bridged
             return Advertisement(prefix, (MeshPath((self._hop(towards, own_mesh, WHOLE),)),)) if beyond else None
-        bridged = (
-            candidate
-            for candidate in self.taken(prefix)
-            if candidate.mesh != mesh and self._meshes[candidate.mesh].bridged
-        )
-        # Other nodes would reject a route with more hops.
-        onward = [candidate for candidate in bridged if len(candidate.path.hops) < MAX_HOPS]
         routes = tuple(
-            MeshPath((*candidate.path.hops, self._hop(candidate.mesh, own_mesh, candidate.mask)))
-            for candidate in onward
+            MeshPath((*each.path.hops, self._hop(each.mesh, own_mesh, each.mask)))
+            for each in self.taken(prefix)
+            # Other nodes would reject a route with more hops.
+            if each.mesh != mesh and self._meshes[each.mesh].bridged and len(each.path.hops) < MAX_HOPS
         )
         return Advertisement(prefix, routes) if routes else None
 

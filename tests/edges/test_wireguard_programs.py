@@ -14,7 +14,7 @@ from tests.nodes import make_world
 
 @pytest.fixture
 def install(tmp_path, monkeypatch):
-    monkeypatch.setattr(programs, "PLACES", (str(tmp_path / "last"),))
+    monkeypatch.setattr(programs, "FOLDERS", (str(tmp_path / "last"),))
     monkeypatch.setenv("PATH", f"{tmp_path / 'first'}:{tmp_path / 'second'}:relative:/usr/bin:/bin")
 
     def install(folder, name, says):

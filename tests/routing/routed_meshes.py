@@ -106,7 +106,7 @@ class Meshes:
         for _ in range(50):
             if self._round():
                 continue
-            # Routes that change again within `ROUTES_INTERVAL` are told a little later.
+            # Routes that change again within `ROUTES_INTERVAL` are sent a little later.
             self.now += ROUTES_INTERVAL
             if not self._round():
                 return

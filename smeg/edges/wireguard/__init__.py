@@ -8,7 +8,7 @@
     rules_table       nftables: who may reach what
     exit_guard        nftables: internet traffic takes the exit
     offer             nftables: this host is an exit, or shares networks
-    relay_table       nftables: this host relays packets; `port` receives the others
+    relay_offload     nftables: this host relays packets; `port` receives the others
 
 Start with `host_backend.py`. All backends take the operations of `smeg/model/device.py`, and pass the same checks
 (`tests/edges/backend_conformance.py`).

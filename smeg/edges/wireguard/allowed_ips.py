@@ -26,16 +26,16 @@ class AllowedIps:
     """The allowed IPs of the peers of one device, as its backend last read or set them."""
 
     def __init__(self) -> None:
-        self._held: dict[bytes, tuple[IPv6Network, ...]] = {}
+        self._by_peer: dict[bytes, tuple[IPv6Network, ...]] = {}
         """The allowed IPs of each peer, by public key. Peers without an entry are unknown."""
         self._owners: dict[IPv6Network, bytes] = {}
-        self._given: set[IPv6Network] = set()
+        self._assigned_ipv4: set[IPv6Network] = set()
         """The IPv4 prefixes that this backend has given to peers, as mapped prefixes."""
 
     def forget(self) -> None:
         """Forget everything after an error. Until the device is read again, peers are set with all of their allowed
         IPs."""
-        self._held.clear()
+        self._by_peer.clear()
         self._owners.clear()
 
     def learn(self, read: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
@@ -43,8 +43,8 @@ class AllowedIps:
         given them."""
         peers = {key: self._without_foreign(peer) for key, peer in read.items()}
         held = {key: peer.allowed_ips for key, peer in peers.items()}
-        if held != self._held:
-            self._held = held
+        if held != self._by_peer:
+            self._by_peer = held
             self._owners = {prefix: key for key, prefixes in held.items() for prefix in prefixes}
         return peers
 
@@ -54,7 +54,7 @@ class AllowedIps:
         return replace(peer, allowed_ips=tuple(each for each in peer.allowed_ips if not self._is_foreign(each)))
 
     def _is_foreign(self, prefix: IPv6Network) -> bool:
-        if prefix in self._given:
+        if prefix in self._assigned_ipv4:
             return False
         network = plain(prefix)
         # An earlier daemon may have left addresses of members, and the route to an exit.
@@ -70,9 +70,9 @@ class AllowedIps:
             match operation:
                 case RemovePeer(key):
                     found.append(operation)
-                    self._let_go(key, self._held.pop(key, ()))
+                    self._release(key, self._by_peer.pop(key, ()))
                 case SetPeer(peer, adds):
-                    key, had = peer.public_key, self._held.get(peer.public_key)
+                    key, had = peer.public_key, self._by_peer.get(peer.public_key)
                     if had is None:
                         found.append(operation)
                         had = ()
@@ -81,26 +81,26 @@ class AllowedIps:
                         found.append(SetPeer(replace(peer, allowed_ips=gains), adds=True))
                     has = tuple(dict.fromkeys((*had, *peer.allowed_ips))) if adds else peer.allowed_ips
                     gone = set(had) - set(has)
-                    self._let_go(key, gone)
+                    self._release(key, gone)
                     lost.update(dict.fromkeys(sorted(gone)))
                     for prefix in has:
                         lost.pop(prefix, None)
-                    self._take(key, has)
+                    self._assign(key, has)
         if lost:
             nobody = os.urandom(KEY_BYTES)
             found += [SetPeer(WgPeer(nobody, tuple(lost))), RemovePeer(nobody)]
         return found
 
-    def _let_go(self, key: bytes, prefixes: Iterable[IPv6Network]) -> None:
+    def _release(self, key: bytes, prefixes: Iterable[IPv6Network]) -> None:
         for prefix in prefixes:
             if self._owners.get(prefix) == key:
                 del self._owners[prefix]
 
-    def _take(self, key: bytes, prefixes: tuple[IPv6Network, ...]) -> None:
-        self._held[key] = prefixes
-        self._given.update(prefix for prefix in prefixes if prefix.subnet_of(EVERYTHING))
+    def _assign(self, key: bytes, prefixes: tuple[IPv6Network, ...]) -> None:
+        self._by_peer[key] = prefixes
+        self._assigned_ipv4.update(prefix for prefix in prefixes if prefix.subnet_of(EVERYTHING))
         for prefix in prefixes:
             before = self._owners.get(prefix, key)
             if before != key:
-                self._held[before] = tuple(other for other in self._held[before] if other != prefix)
+                self._by_peer[before] = tuple(other for other in self._by_peer[before] if other != prefix)
             self._owners[prefix] = key

@@ -30,7 +30,7 @@ from smeg.device.relaying import (
 )
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
-from smeg.edges.wireguard.relay_table import RelayTable
+from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.model.device import MARK
 
 _SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
@@ -57,7 +57,7 @@ _MOST = 512
 class WireGuardPort:
     def __init__(self, port: int) -> None:
         self._port = port
-        self._table = RelayTable(port)
+        self._offload = RelayOffload(port)
         self._sockets: dict[int, socket.socket] = {}
         with suppress(OSError):
             for family in (socket.AF_INET, socket.AF_INET6):
@@ -96,15 +96,15 @@ class WireGuardPort:
 
     def speed_up(self, flows: Collection[Flow]) -> None:
         """Have the kernel pass on these packets, as far as it can. The others are still received here."""
-        self._table.set(flows)
+        self._offload.set(flows)
 
     def left(self) -> Collection[Flow]:
         """The packets that the kernel still passes on for an earlier daemon."""
-        return self._table.left() if self.opened else ()
+        return self._offload.left() if self.opened else ()
 
     def forget(self) -> None:
         """Have the kernel pass on nothing any more."""
-        self._table.close()
+        self._offload.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """The packets that have arrived, each with its source."""

@@ -12,7 +12,7 @@ from pathlib import Path
 USUAL = "wireguard-go"
 NAMES = (USUAL, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
-PLACES = (f"{sys.prefix}/bin", "/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
+FOLDERS = (f"{sys.prefix}/bin", "/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
 FAST = (0, 0, 20250522)
 """From this version on, it passes many packets to the kernel at once, which makes it about five times as fast."""
@@ -38,7 +38,7 @@ def chosen(program: str) -> str:
 
 
 def installed() -> list[str]:
-    path = os.pathsep.join([os.environ.get("PATH", os.defpath), *PLACES])
+    path = os.pathsep.join([os.environ.get("PATH", os.defpath), *FOLDERS])
     found = [
         str(Path(directory, name))
         for directory in path.split(os.pathsep)

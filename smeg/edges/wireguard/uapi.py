@@ -14,8 +14,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import lru_cache
-from ipaddress import IPv6Network, ip_address, ip_network
+from ipaddress import IPv6Network, ip_address
 from pathlib import Path
 from time import monotonic
 
@@ -24,8 +23,8 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.wireguard.netlink_errors import device_gone, failure
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.errors import LocalError
+from smeg.model import ipv4
 from smeg.model.device import PeerStats, RemovePeer, SetPeer, WgPeer
-from smeg.model.ipv4 import mapped, plain
 
 SOCKET_FOLDER = Path("/var/run/wireguard")
 MAX_ANSWER = 64 << 20
@@ -92,7 +91,7 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
                     lines.append(f"endpoint={peer.endpoint}")
                 lines.append(f"persistent_keepalive_interval={peer.keepalive}")
                 lines.append(f"preshared_key={(peer.preshared or NO_KEY).reveal().hex()}")
-                lines += [f"allowed_ip={plain(prefix)}" for prefix in peer.allowed_ips]
+                lines += [f"allowed_ip={ipv4.plain(prefix)}" for prefix in peer.allowed_ips]
     return ("\n".join(lines) + "\n\n").encode()
 
 
@@ -138,7 +137,7 @@ def parse_get(answer: bytes, now: float) -> UapiDevice:
                 case _ if section is not None:
                     _read_peer_line(section, key, value)
     peers = {key: _peer(key, section) for key, section in sections.items()}
-    handshakes = {key: _handshake(each, now) for key, each in sections.items()}
+    handshakes = {key: _stats(each, now) for key, each in sections.items()}
     return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
 
 
@@ -184,7 +183,8 @@ class UapiSocket:
                 credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
                 connection.sendall(request)
                 answer = bytearray()
-                while not _complete(answer):
+                # An empty line ends an answer.
+                while not answer.endswith(b"\n\n"):
                     connection.settimeout(max(deadline - monotonic(), 0.001))
                     chunk = connection.recv(1 << 20)
                     if not chunk or len(answer) + len(chunk) > MAX_ANSWER:
@@ -197,11 +197,6 @@ class UapiSocket:
             except OSError as error:
                 raise failure(error.errno or 0, "use the control socket", self._name) from error
         return bytes(answer), struct.unpack("3i", credentials)[0]
-
-
-def _complete(answer: bytearray) -> bool:
-    """An empty line ends an answer."""
-    return answer.endswith(b"\n\n")
 
 
 @contextmanager
@@ -244,7 +239,7 @@ def _read_peer_line(section: _Section, key: str, value: str) -> None:
         case "endpoint":
             section.endpoint = _endpoint(value)
         case "allowed_ip":
-            section.prefixes.append(_prefix(value))
+            section.prefixes.append(ipv4.read(value))
         case "persistent_keepalive_interval":
             section.keepalive = _number(value, 0xFFFF)
         case "preshared_key":
@@ -259,14 +254,6 @@ def _read_peer_line(section: _Section, key: str, value: str) -> None:
             section.sent = _number(value, (1 << 64) - 1)
 
 
-# The cache fits the prefixes and endpoints of a small mesh, which are parsed every few seconds.
-@lru_cache(maxsize=256)
-def _prefix(text: str) -> IPv6Network:
-    found = ip_network(text)
-    return found if isinstance(found, IPv6Network) else mapped(found)
-
-
-@lru_cache(maxsize=256)
 def _endpoint(text: str) -> Endpoint:
     host, colon, port = text.rpartition(":")
     if not colon:
@@ -282,6 +269,6 @@ def _peer(key: bytes, section: _Section) -> WgPeer:
     return WgPeer(key, tuple(sorted(section.prefixes)), section.endpoint, section.keepalive, section.preshared)
 
 
-def _handshake(section: _Section, now: float) -> PeerStats:
+def _stats(section: _Section, now: float) -> PeerStats:
     age = max(now - section.handshake / 1e9, 0.0) if section.handshake else None
     return PeerStats(section.endpoint, age, section.received, section.sent)

@@ -19,7 +19,7 @@ IMPORTS = """
 import json, socket, subprocess, sys
 from smeg.documents.endpoints import Endpoint
 from smeg.device.relaying import Flow
-from smeg.edges.wireguard.relay_table import RelayTable
+from smeg.edges.wireguard.relay_offload import RelayOffload
 
 def bound(host, port):
     made = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
@@ -28,7 +28,7 @@ def bound(host, port):
 """
 RELAY = """
 ends = [Endpoint(host, 51820) for host in sys.argv[1:]]
-port, rules, flows = bound(ends[0].host, 51820), RelayTable(51820), set()
+port, rules, flows = bound(ends[0].host, 51820), RelayOffload(51820), set()
 print("ready", flush=True)
 while True:
     packet, (host, *_) = port.recvfrom(2000)
@@ -75,7 +75,7 @@ not_taken = [
     flow("10.77.0.1", "192.0.2.1"),
     flow("10.77.0.1", "a.example"),
 ]
-rules = RelayTable(7)
+rules = RelayOffload(7)
 assert rules.set([near, *not_taken]) == {near}
 by_tcp = flow("127.0.0.1", "10.77.0.9")
 assert rules.set([near, by_tcp]) == {near, by_tcp}
@@ -95,13 +95,13 @@ BY_TCP = """
 with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as line:
     line.connect(("127.0.0.1", 40000))
     flow = Flow(Endpoint(*line.getsockname()), 7, Endpoint(sys.argv[1], 40000))
-    rules = RelayTable(40000)
+    rules = RelayOffload(40000)
     assert rules.set([flow]) == {flow}
     line.send(bytes.fromhex("0400000007000000") + b"by tcp".ljust(24))
     rules.close()
 """
 REFUSED = """
-rules = RelayTable(7)
+rules = RelayOffload(7)
 assert rules.set([Flow(Endpoint("10.77.0.1", 51820), 5, Endpoint("10.77.0.9", 51820))]) == frozenset()
 rules.close()
 """
@@ -166,9 +166,9 @@ def test_only_data_packets_of_known_sessions_are_passed_on(hosts: dict[str, Host
     source, through = str(near.address(family)), str(relay.address(family))
     add = f"""
 flows = {{Flow(Endpoint({source!r}, 5000), 7, Endpoint({FAR[family]!r}, 40000))}}
-RelayTable(40000).set([Flow(Endpoint({source!r}, 5000), 8, Endpoint({FAR[family]!r}, 40000))])
-assert RelayTable(40000).set(flows) == flows
-assert RelayTable(40000).left() == flows
+RelayOffload(40000).set([Flow(Endpoint({source!r}, 5000), 8, Endpoint({FAR[family]!r}, 40000))])
+assert RelayOffload(40000).set(flows) == flows
+assert RelayOffload(40000).left() == flows
 """
     listeners = [host.start(python(LISTENER, source), log=host.folder / f"heard{family}") for host in (relay, far)]
     logs = {"relay": listeners[0].log, "far": listeners[1].log}
@@ -211,7 +211,7 @@ assert RelayTable(40000).left() == flows
     # The relay is also a router. What it routes to the same host keeps its source.
     near.run(["ip", f"-{family}", "route", "replace", FAR[family], "via", through])
     assert arrive({"routed": (5000, data, "")}, to=FAR[family])["far"] == {"routed"}
-    relay.run(python("RelayTable(40000).close()"))
+    relay.run(python("RelayOffload(40000).close()"))
     assert "smeg-relay-40000" not in relay.run(["nft", "list", "ruleset"]).stdout
     assert arrive(packets) == {"far": set(), "relay": set(packets)}
     for listener in listeners:

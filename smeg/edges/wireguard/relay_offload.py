@@ -55,7 +55,7 @@ _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
 _NOTHING = _Contents(frozenset(), {}, {})
 
 
-class RelayTable:
+class RelayOffload:
     """The nftables table for one port. For use from one thread."""
 
     def __init__(self, port: int) -> None:
