@@ -68,7 +68,11 @@ def flow(source, to, session=5):
     return Flow(Endpoint(source, 51820), session, Endpoint(to, 51820))
 
 near, other = flow("10.77.0.1", "10.77.0.9"), flow("fd77::1", "fd77::9")
+into_mesh = "link add smeg-x type bridge\\nlink set smeg-x up\\nroute add 10.88.0.0/16 dev smeg-x\\n"
+subprocess.run(["ip", "-batch", "-"], input=into_mesh, text=True, check=True)
 not_taken = [
+    flow("10.77.0.1", "10.88.0.1"),
+    flow("10.88.0.1", "10.77.0.9"),
     flow("10.77.0.1", "fd77::9"),
     flow("10.77.0.1", "127.0.0.1"),
     flow("fd77::1", "::1"),
@@ -218,7 +222,7 @@ assert RelayOffload(40000).left() == flows
         listener.kill9()
 
 
-def test_flows_are_taken_where_the_kernel_has_a_way_for_them(hosts: dict[str, Host]) -> None:
+def test_flows_are_taken_where_the_kernel_has_a_route_outside_the_meshes(hosts: dict[str, Host]) -> None:
     hosts["relay"].run(python(TAKEN))
 
 

@@ -109,3 +109,5 @@ def test_two_sites_are_reached_at_once_and_nodes_replace_each_other() -> None:
     assert chosen({}, one) == {ranges[1]: other}, "its own network is reached directly"
     shared[two] = (replace(oslo, range=131),)
     assert chosen({})[ranges[1]] == two, "if two sites publish one range, the lower key keeps it"
+    dead.add(two)
+    assert ranges[1] not in chosen({}), "the other site has other machines, so it does not take over"
