@@ -27,7 +27,7 @@ class Attachment:
     """Whether an exit of the mesh carries this host's IPv4 traffic now."""
     shared: tuple[IPv4Network, ...] = ()
     """The networks that other members share."""
-    devices: IPv4Network | None = None
+    static_clients: IPv4Network | None = None
     """Contains the static clients that connect to this host."""
 
 
@@ -55,7 +55,7 @@ class Offered:
     """The IPv6 networks in which members appear with an address of this host."""
     shares: tuple[Share, ...] = ()
     """The IPv4 networks."""
-    devices: tuple[IPv4Network, ...] = ()
+    static_clients: tuple[IPv4Network, ...] = ()
     """Contain the static clients that reach others over IPv4 through this host."""
     ranges: Mapping[IPv4Network, IPv4Network] = field(default_factory=dict)
     """The shared network that each range stands for."""

@@ -39,7 +39,7 @@ NONE = "none"
 _LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
-_DEVICES = (1 << 14) - 2
+_STATIC_CLIENTS = (1 << 14) - 2
 """Addresses for static clients. The first and the last one of the network are left out."""
 
 
@@ -97,7 +97,7 @@ def devices(mesh: str) -> IPv4Network:
 
 def device_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
-    return devices(mesh)[1 + drawn % _DEVICES]
+    return devices(mesh)[1 + drawn % _STATIC_CLIENTS]
 
 
 def numbers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:

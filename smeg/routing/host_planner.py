@@ -46,7 +46,7 @@ class HostPlanner:
         self.former_interfaces: set[str] = set()
         """Interfaces with former keys. They have no part in any plan."""
         self._routes: dict[str, m.RoutesChanged] = {}
-        self._has_devices: dict[str, bool] = {}
+        self._has_static_clients: dict[str, bool] = {}
 
     def handle(self, message: Message) -> None:
         match message:
@@ -56,12 +56,12 @@ class HostPlanner:
                 self._interfaces[mesh] = interface
                 self.former_interfaces.add(message.former_interface)
             case m.StaticsServed(mesh):
-                self._has_devices[mesh] = bool(message.clients)
+                self._has_static_clients[mesh] = bool(message.clients)
             case m.RoutesChanged(mesh):
                 self._routes[mesh] = message
                 self.is_guarded |= self._uses_exit and self._has_exit()
             case m.MeshStopped(mesh):
-                for by_mesh in (self._members, self._interfaces, self._routes, self._has_devices):
+                for by_mesh in (self._members, self._interfaces, self._routes, self._has_static_clients):
                     by_mesh.pop(mesh, None)
         self.last_exit = min(self._exit_names(), default=self.last_exit)
 
@@ -78,8 +78,8 @@ class HostPlanner:
             taken = [*occupied, *(other.network for other in attachments)]
             if any(map(wanted.network.overlaps, taken)):
                 clash = clash or ipv4_clash(wanted.network, taken)
-            elif wanted.devices is not None and any(map(wanted.devices.overlaps, occupied)):
-                attachments.append(replace(wanted, devices=None))
+            elif wanted.static_clients is not None and any(map(wanted.static_clients.overlaps, occupied)):
+                attachments.append(replace(wanted, static_clients=None))
             else:
                 attachments.append(wanted)
         detached = self.interfaces - {each.interface for each in attachments}
@@ -119,7 +119,7 @@ class HostPlanner:
                 overlay_prefix(mesh),
                 any(route.prefix == ipv4.EVERYTHING for route in routes.ipv4),
                 routes.beyond,
-                ipv4.devices(mesh) if self._has_devices.get(mesh) else None,
+                ipv4.devices(mesh) if self._has_static_clients.get(mesh) else None,
             )
             for mesh, routes in sorted(self._routes.items())
             if routes.address is not None and mesh in self._interfaces
@@ -137,5 +137,5 @@ class HostPlanner:
             for share in routes.shares
             if routes.address is not None and (part := range_of(routes.address.network, share))
         }
-        devices = tuple(each.devices for each in attachments if each.devices is not None)
-        return replace(offered, devices=devices, ranges=ranges)
+        static_clients = tuple(each.static_clients for each in attachments if each.static_clients is not None)
+        return replace(offered, static_clients=static_clients, ranges=ranges)

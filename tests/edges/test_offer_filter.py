@@ -27,7 +27,7 @@ MESHES = [ip_network("10.7.0.0/16"), ip_network("fd7f::/64")]
     "offered",
     [
         Offered(),
-        Offered(devices=(IPv4Network("10.7.192.0/18"),)),
+        Offered(static_clients=(IPv4Network("10.7.192.0/18"),)),
         Offered(shares=SHARES, ranges=RANGES),
         Offered(behind=frozenset({SIX, PART}), translated=frozenset({PART})),
         Offered(False, frozenset({SIX}), frozenset({SIX}), SHARES, (IPv4Network("10.7.192.0/18"),), RANGES),

@@ -83,7 +83,7 @@ def _connect(attachment: Attachment) -> None:
             commands.append(f"route del {former} dev {name} proto {PROTOCOL}")
     # Removing the first address could remove the others, so the new one comes last.
     commands.append(f"address replace {own}/32 dev {name}")
-    networks = [network, *([attachment.devices] if attachment.devices is not None else [])]
+    networks = [network, *([attachment.static_clients] if attachment.static_clients is not None else [])]
     commands += [f"route replace {each} dev {name} metric {METRIC} proto {PROTOCOL}" for each in networks]
     apply(commands)
     # Answers may come by this interface, although the host's own routes lead to the sender by another.

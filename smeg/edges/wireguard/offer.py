@@ -49,7 +49,7 @@ class HostOffer:
         servers = [each for each in nameservers() if not each.is_link_local and str(each) != "::1"]
         # The rules come before forwarding, which without them would open all networks of this host.
         error = self._table.keep(offer_filter(offered, own_networks(), meshes, servers))
-        forwards = is_exit or offered.shares or (offered.devices and self._forwards)
+        forwards = is_exit or offered.shares or (offered.static_clients and self._forwards)
         closed: list[Problem] = []
         for interface in (each.interface for each in attachments) if forwards else ():
             set_sysctl("ip_forward", "1")
@@ -111,10 +111,10 @@ def offer_filter(
     ]
     source = [
         # Other members know only this host's own IPv4 address, not those of its static clients.
-        *(f"iifname {MESHES} oifname {MESHES} ip saddr {network} masquerade" for network in offered.devices),
+        *(f"iifname {MESHES} oifname {MESHES} ip saddr {network} masquerade" for network in offered.static_clients),
         f"oifname {MESHES} accept",
         *_among("daddr", [*untranslated, *(each.network for each in shares if not each.translated)], "accept"),
-        *_masquerade_members([*meshes, *offered.devices], [each.network for each in shares if each.translated]),
+        *_masquerade_members([*meshes, *offered.static_clients], [each.network for each in shares if each.translated]),
         *_among("daddr", offered.translated, f"iifname {MESHES} masquerade"),
         *([f"iifname {MESHES} masquerade"] if exits else ()),
     ]
