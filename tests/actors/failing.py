@@ -49,9 +49,9 @@ def devices_of(host: Host) -> Devices:
     return found
 
 
-def four_hosts() -> World:
-    """Four hosts in one mesh. The first two are also in a second mesh."""
-    made = World(1, 4, heartbeat_interval=HB, repair_interval=2.0)
+def two_meshes(hosts: int) -> World:
+    """All hosts are in one mesh. The first two are also in a second mesh."""
+    made = World(1, hosts, heartbeat_interval=HB, repair_interval=2.0)
     made.runtime.tracing = False
     for host in made.hosts:
         give_devices(host)

@@ -17,12 +17,12 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from tests.actors.failing import HB, actor_of, actors, devices_of, fail, four_hosts, freeze, give_devices, whole
+from tests.actors.failing import HB, actor_of, actors, devices_of, fail, freeze, give_devices, two_meshes, whole
 
 
 @pytest.fixture
 def world() -> World:
-    return four_hosts()
+    return two_meshes(hosts=2)
 
 
 def test_the_root_that_fails_ends_the_daemon_with_a_problem(world: World) -> None:

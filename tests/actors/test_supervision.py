@@ -22,18 +22,18 @@ from tests.actors.failing import (
     codes,
     devices_of,
     fail,
-    four_hosts,
     freeze,
     give_devices,
     raising,
     row_of,
+    two_meshes,
     whole,
 )
 
 
 @pytest.fixture
 def world() -> World:
-    return four_hosts()
+    return two_meshes(hosts=4)
 
 
 def peers_of_device(host: Host, mesh: str) -> int:

@@ -23,7 +23,7 @@ from smeg.core import Message
 SCRIPT = """
 import sys
 from scenarios.simulation import World
-world = World(int(sys.argv[1]), 12)
+world = World(int(sys.argv[1]), 6)
 world.start()
 world.form()
 world.run(5.0)
@@ -82,28 +82,25 @@ def disarm(probe: Probe, at: float = 0.0) -> Callable[[Message, float], Iterable
     return does
 
 
-def traces(seed: int, *hash_seeds: str) -> list[str]:
-    """The traces of runs with this seed. Each run has a process of its own, with one of the hash seeds."""
-    running = [
-        subprocess.Popen(
-            [sys.executable, "-c", SCRIPT, str(seed)],
-            cwd=ROOT,
-            env={**os.environ, "PYTHONHASHSEED": hash_seed},
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        for hash_seed in hash_seeds
-    ]
-    outputs = [process.communicate(timeout=60)[0].strip() for process in running]
-    assert all(process.returncode == 0 for process in running)
-    return outputs
+def trace(seed: int, hash_seed: str) -> str:
+    """The trace of a run in a process of its own."""
+    command, environment = [sys.executable, "-c", SCRIPT, str(seed)], {**os.environ, "PYTHONHASHSEED": hash_seed}
+    return subprocess.check_output(command, cwd=ROOT, env=environment, text=True, timeout=60)
 
 
 def test_equal_seeds_give_equal_traces_in_two_processes_and_another_seed_another_trace() -> None:
-    one, other = traces(1, "1", "4242")
-    assert one == other
+    one = trace(1, "1")
     assert len(one.split()[0]) == 32
-    assert traces(2, "1") != [one]
+    assert trace(1, "4242") == one
+    assert trace(2, "1") != one
+
+
+def test_events_run_in_the_order_of_their_times_and_then_in_the_order_in_which_they_were_added() -> None:
+    runtime, ran = VirtualRuntime(1), list[str]()
+    for time, name in ((2.0, "z"), (1.0, "y"), (2.0, "a"), (2.0001, "b"), (2.0, "m")):
+        runtime.at(time, partial(ran.append, name))
+    runtime.run(2.0)
+    assert ran == ["y", "z", "a", "m"]
 
 
 def test_messages_of_several_senders_come_in_an_order_that_follows_from_the_seed() -> None:

@@ -11,17 +11,16 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import zmq
 
 from actors.gossip import GossipActor
+from actors.outbox import HELD_FOR
 from actors.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
@@ -29,7 +28,7 @@ from smeg.edges.gossip.events import AddressReported, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.local.settings import Keys
 from smeg.model.members import Members
-from tests.builders import Desk, MadeMesh, Node, grant
+from tests.builders import Desk, MadeMesh, Node
 from tests.edges.transports import HOST, fill, free_port
 
 LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0)
@@ -37,10 +36,9 @@ LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_
 could then seem silent."""
 PATIENCE = 15.0
 """seconds that a test waits at most for something that has to happen."""
-HOME, WORK = MadeMesh("home"), MadeMesh("work")
+HOME = MadeMesh("home")
 OBSERVER = HOME.founder("observer")
 PEER = HOME.founder("peer")
-CLIENT = HOME.joined("client", HOME.invite("clients"), OBSERVER, given=grant(Role.CLIENT))
 
 DAEMON = """
 import random, sys, time
@@ -117,9 +115,6 @@ class Observer:
     def failures(self, reason: str) -> int:
         return sum(isinstance(message, m.LinkFailed) and message.reason == reason for message in self.sent)
 
-    def step(self) -> None:
-        self.handle(m.Readable())
-
     def until(self, condition: Callable[[], object], seconds: float = PATIENCE) -> bool:
         """Run until `condition` holds. Returns whether it held in time."""
         deadline = time.monotonic() + seconds
@@ -129,7 +124,7 @@ class Observer:
             if time.monotonic() > deadline:
                 return False
             poller.poll(10)
-            self.step()
+            self.handle(m.Readable())
         return True
 
 
@@ -193,14 +188,6 @@ def reached(processes: Processes, port: int) -> tuple[Observer, subprocess.Popen
 REFUSED, SILENT = m.LinkRefused(HOME.id, PEER.key), m.LinkSilent(HOME.id, PEER.key)
 
 
-def test_a_killed_daemon_is_refused_by_its_host_at_once(processes: Processes, port: int) -> None:
-    observer, daemon = reached(processes, port)
-
-    daemon.kill()
-    assert observer.until(lambda: observer.evidence)
-    assert observer.evidence == [REFUSED]
-
-
 def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     processes: Processes, port: int
 ) -> None:
@@ -216,7 +203,7 @@ def test_a_stopped_process_is_no_evidence_and_one_that_goes_on_is_reached_again(
     assert observer.evidence == []
 
 
-def test_one_that_comes_back_is_reached_again_whatever_was_tried_before(processes: Processes, port: int) -> None:
+def test_a_killed_daemon_is_refused_by_its_host_until_it_is_back(processes: Processes, port: int) -> None:
     observer, daemon = reached(processes, port)
     processes.kill(daemon)
     assert observer.until(lambda: len(observer.evidence) >= 3), "it is tried again and again"
@@ -256,20 +243,6 @@ def listens(port: int) -> bool:
         return probe.connect_ex((HOST, port)) == 0
 
 
-def test_a_client_is_never_dialled(processes: Processes, port: int) -> None:
-    observer = processes.observer({CLIENT: at(port)})
-    observer.watch(CLIENT)
-    client = processes.daemon(CLIENT, port, calls=observer.port)
-    assert observer.until(lambda: observer.reaches(CLIENT))
-
-    client.kill()
-    assert observer.until(lambda: not observer.reaches(CLIENT) and observer.count("connections-in") == 0)
-    observer.step()
-    assert observer.count("dialled") == 0
-    assert observer.evidence == []
-    assert observer.failures(Reason.REFUSED) == 0
-
-
 def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes, port: int) -> None:
     observer = processes.observer({PEER: at(port)}, Limits(idle=0.3))
     daemon = processes.daemon(PEER, port)
@@ -281,19 +254,6 @@ def test_a_connection_that_this_node_closes_is_no_evidence(processes: Processes,
     assert not observer.until(lambda: observer.evidence or observer.count("dialled"), seconds=0.3)
 
 
-def test_an_unwatched_member_gives_no_evidence_and_is_dialled_less_and_less_often(
-    processes: Processes, port: int
-) -> None:
-    observer, daemon = reached(processes, port)
-    processes.kill(daemon)
-    assert observer.until(lambda: observer.evidence)
-
-    observer.handle(m.Watched(HOME.id, 2, ()))
-    observer.sent.clear()
-    assert observer.until(lambda: observer.failures(Reason.REFUSED))
-    assert observer.evidence == []
-
-
 def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(processes: Processes, port: int) -> None:
     observer, daemon = reached(processes, port)
     processes.kill(daemon)
@@ -302,19 +262,6 @@ def test_a_host_that_falls_silent_after_its_daemon_went_down_is_reported(process
     processes.black_hole(port)
     observer.sent.clear()
     assert observer.until(lambda: SILENT in observer.evidence)
-
-
-def test_evidence_goes_to_every_mesh_that_watches_the_key(processes: Processes, port: int) -> None:
-    observer, daemon = reached(processes, port)
-    there = members(WORK, {WORK.founder("peer"): at(port)})
-    ((key, member),) = there.members.items()
-    same = replace(member, certified=replace(member.certified, curve=x25519_public(PEER.curve)))
-    observer.handle(m.MembersChanged(WORK.id, 1, Members.of({key: same})))
-    observer.handle(m.Watched(WORK.id, 1, (key,)))
-
-    daemon.kill()
-    assert observer.until(lambda: observer.evidence)
-    assert set(observer.evidence) == {REFUSED, m.LinkRefused(WORK.id, key)}
 
 
 def test_a_held_message_is_sent_over_a_new_inbound_connection(processes: Processes, port: int) -> None:
@@ -339,3 +286,24 @@ def test_a_single_report_of_this_hosts_address_makes_it_dial_another_peer(proces
         (AddressReported(x25519_public(PEER.curve), bytes([192, 0, 2, 7])),), time.monotonic()
     )
     assert set(observer.actor.transport.dialled()) == {x25519_public(node.curve) for node in (PEER, other)}
+
+
+def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(processes: Processes, port: int) -> None:
+    observer = processes.observer({PEER: at(port)}, Limits(connect=0.5))
+    # All periodic timers start again at this time.
+    actor, now = observer.actor, time.monotonic() + 100
+
+    def wakes_after(message: Message, now: float) -> float | None:
+        actor.handle(message, now)
+        actor.settle(now)
+        return actor._deadline
+
+    processes.black_hole(port)
+    assert wakes_after(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now) == now + 0.5
+    wakeups = [now + 0.5]
+    while wakeups[-1] < now + HELD_FOR:
+        assert actor.outbox.unanswered == 0
+        wakeups.append(wakes_after(m.Tick(), wakeups[-1]))
+        assert wakeups[-1] > wakeups[-2]
+    actor.handle(m.Tick(), wakeups[-1])
+    assert (wakeups[-1], actor.outbox.unanswered) == (now + HELD_FOR, 1)

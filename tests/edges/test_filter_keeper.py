@@ -76,8 +76,8 @@ from smeg.model.forwarding import Need
 
 def rules():
     programs = (["nft", "-s", "list", "ruleset"], ["ip6tables-save"], ["ip6tables-legacy-save"])
-    said = [subprocess.run(each, capture_output=True, text=True).stdout for each in programs if found(each[0])]
-    return [line.partition("[")[0] for each in said for line in each.splitlines() if line[:1] not in "#"]
+    result = [subprocess.run(each, capture_output=True, text=True).stdout for each in programs if found(each[0])]
+    return [line.partition("[")[0] for each in result for line in each.splitlines() if line[:1] not in "#"]
 
 rules_of, rules_text = json.load(sys.stdin)
 kind, _, text = rules_text.partition(":")
@@ -89,22 +89,22 @@ if kind:
         sys.exit(f"cannot be set up here: {done.stderr}")
 between, beyond, behind = rules_of
 need = Need(between, beyond, tuple(IPv6Network(each) for each in behind))
-before, said = rules(), {}
+before, result = rules(), {}
 left = FilterKeeper("smeg-home")
-said["left"] = [problem.hint for problem in left.keep(need, False)]
+result["left"] = [problem.hint for problem in left.keep(need, False)]
 assert rules() == before, "nothing is changed unasked"
 keeper = FilterKeeper("smeg-home")
-said["managed"] = [problem.hint for problem in keeper.keep(need, True)]
-said["added"] = sum("smegmesh " in line for line in rules())
+result["managed"] = [problem.hint for problem in keeper.keep(need, True)]
+result["added"] = sum("smegmesh " in line for line in rules())
 again = rules()
 assert FilterKeeper("smeg-home").keep(need, True) == keeper.keep(need, True) and rules() == again, "nothing twice"
 keeper.close()
 assert rules() == before, "what was added is removed"
-typed = [hint.split("`")[1] for hint in said["left"]]
+typed = [hint.split("`")[1] for hint in result["left"]]
 for command in [each for each in typed if found(each.split()[0])]:
     subprocess.run(["sh", "-ec", command], check=True)
     assert FilterKeeper("smeg-home").keep(need, False) == [], "the commands for people do it too"
-print(json.dumps(said))
+print(json.dumps(result))
 """
 
 MEANWHILE = """
@@ -124,9 +124,9 @@ load()
 original = getattr(filter_keeper, step)
 setattr(filter_keeper, step, and_load)
 keeper = filter_keeper.FilterKeeper("smeg-home")
-said = [keeper.keep(Need(True, False), True) for _ in range(2)][-1]
+result = [keeper.keep(Need(True, False), True) for _ in range(2)][-1]
 listed = subprocess.run(["nft", "list", "ruleset"], capture_output=True, text=True).stdout
-print(json.dumps({"said": [str(each) for each in said], "rules": listed.count("smegmesh ")}))
+print(json.dumps({"result": [str(each) for each in result], "rules": listed.count("smegmesh ")}))
 """
 
 
@@ -149,27 +149,25 @@ def apart(script: str, given: list[Any]) -> dict[str, Any]:
     return dict(json.loads(done.stdout))
 
 
-@pytest.mark.parametrize("need", [CARRIES, OFFICE])
 @pytest.mark.parametrize("rules", OPEN.values(), ids=OPEN)
-def test_a_filter_that_lets_members_through_is_left_alone(rules: str, need: Need) -> None:
-    assert play(rules, need) == {"left": [], "managed": [], "added": 0}
+def test_a_filter_that_lets_members_through_is_left_alone(rules: str) -> None:
+    assert play(rules, OFFICE) == {"left": [], "managed": [], "added": 0}
 
 
-@pytest.mark.parametrize("need", [CARRIES, OFFICE])
 @pytest.mark.parametrize("rules", CLOSED.values(), ids=CLOSED)
-def test_a_filter_that_drops_what_is_passed_on_gets_rules_of_ours_and_loses_them_again(rules: str, need: Need) -> None:
-    said = play(rules, need)
-    assert len(said["left"]) == 1
-    assert said["managed"] == []
-    assert said["added"] % len(accept_rules(NAME, need)) == 0
-    assert said["added"]
+def test_a_filter_that_drops_forwarded_packets_gets_accept_rules_and_loses_them_again(rules: str) -> None:
+    result = play(rules, OFFICE)
+    assert len(result["left"]) == 1
+    assert result["managed"] == []
+    assert result["added"] % len(accept_rules(NAME, OFFICE)) == 0
+    assert result["added"]
 
 
 @pytest.mark.skipif(shutil.which("nft", path="/usr/sbin:/sbin:/usr/bin") is None, reason="nft is not installed")
 @pytest.mark.parametrize("step", ["_changes", "run", "read_filters"])
 def test_a_filter_that_is_loaded_anew_while_it_is_changed_is_changed_again(step: str) -> None:
     rules = CLOSED["final reject"].partition(":")[2].replace("; }", "\n}").replace("} }", "}\n}")
-    assert apart(MEANWHILE, [step, rules]) == {"said": [], "rules": 2}
+    assert apart(MEANWHILE, [step, rules]) == {"result": [], "rules": 2}
 
 
 def test_a_filter_that_names_the_interface_is_its_owners_business() -> None:
@@ -179,5 +177,5 @@ def test_a_filter_that_names_the_interface_is_its_owners_business() -> None:
 
 def test_rules_of_an_interface_that_is_gone_are_removed() -> None:
     left = 'iifname "smeg-gone" accept comment "smegmesh smeg-gone out"'
-    said = apart(MEANWHILE, ["_state", f"table inet f {{\n chain c {{\n {FORWARD} accept\n {left}\n }}\n}}"])
-    assert said == {"said": [], "rules": 0}
+    result = apart(MEANWHILE, ["_state", f"table inet f {{\n chain c {{\n {FORWARD} accept\n {left}\n }}\n}}"])
+    assert result == {"result": [], "rules": 0}

@@ -29,13 +29,13 @@ class Lies:
 
     def _lie(self, to: list[NodeKey]) -> None:
         liar = self.bench.cores[self.liar]
-        said = [
+        reports = [
             StateUpdate(other, liar._states.incarnation(other) + 1, liar._refresh.epoch + 3, MemberState.DEAD)
             for other in self.others
         ]
         for other in to:
             self.bench._at(
-                self.bench.now, other, received(self.liar, pack(Word.STATE_UPDATES, [claim.raw for claim in said]))
+                self.bench.now, other, received(self.liar, pack(Word.STATE_UPDATES, [update.raw for update in reports]))
             )
 
     def run(self, seconds: float, every: float, to: list[NodeKey] | None = None) -> float:
@@ -91,7 +91,7 @@ def test_false_reports_do_not_hide_a_death() -> None:
 def refutes(
     node: OneCore, member: NodeKey, times: int, after: float = 0.3, kind: MemberState = MemberState.DEAD
 ) -> None:
-    """StateUpdate a member's death so many times. The member refutes each claim after `after` seconds."""
+    """Report a member's death so many times. The member refutes each report after `after` seconds."""
     for incarnation in range(times):
         node.receive(report(member, incarnation, kind))
         node.pass_time(after)

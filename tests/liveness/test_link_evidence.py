@@ -5,20 +5,24 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from dataclasses import replace
 from itertools import pairwise
 
 import pytest
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
 from smeg.membership.switchboard import Switchboard
+from smeg.model.members import Members
 from smeg.schedule import Schedule
-from tests.actors.test_watched_links import CLIENT, HOME, PEER, REFUSED, SILENT, members
-from tests.builders import Node
+from tests.actors.test_watched_links import HOME, OBSERVER, PEER, REFUSED, SILENT, members
+from tests.builders import MadeMesh, Node, grant
 
+CLIENT = HOME.joined("client", HOME.invite("clients"), OBSERVER, given=grant(Role.CLIENT))
 A, B = Endpoint("192.0.2.1", 1), Endpoint("192.0.2.2", 2)
 KEY = x25519_public(PEER.curve)
 Evidence = list[m.LinkRefused | m.LinkSilent]
@@ -108,6 +112,20 @@ def test_a_refusal_is_no_evidence_while_there_is_another_connection() -> None:
     made.reached(KEY)
     assert outcomes(made, (A, Outcome.REFUSED)) == []
     assert next_redial(made) is None
+
+
+def test_evidence_goes_to_every_mesh_that_watches_the_key() -> None:
+    work, switchboard = MadeMesh("work"), Switchboard()
+    ((key, member),) = members(work, {work.founder("peer"): (A,)}).members.items()
+    same = replace(member, certified=replace(member.certified, curve=KEY))
+    switchboard.members_changed(members(HOME, {PEER: (A,)}))
+    switchboard.members_changed(m.MembersChanged(work.id, 1, Members.of({key: same})))
+    made = WatchedLinks(switchboard, random.Random(1))
+    made.set_watched(m.Watched(HOME.id, 1, (PEER.key,)))
+    made.set_watched(m.Watched(work.id, 1, (key,)))
+    made.connected(KEY, A)
+    made.disconnected(KEY, 10.0)
+    assert set(outcomes(made, (A, Outcome.REFUSED))) == {REFUSED, m.LinkRefused(work.id, key)}
 
 
 def test_a_restored_connection_is_reported_once() -> None:
