@@ -146,6 +146,9 @@ class Heartbeat:
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
         before, ranks = self._recipients.members, message.members.ranks
+        old, new = before.get(self._own), message.members.get(self._own)
+        if old is not None and new is not None and old.record.gossip != new.record.gossip:
+            self._probes.grant_grace_to_clients(before, now)
         self._recipients.set_members(message.members)
         self._refresh.set_members(ranks.change(message.expired, ()), ranks)
         if ranks is before.ranks:

@@ -53,6 +53,12 @@ class Probes:
         self._grace_until = {key: until for key, until in self._grace_until.items() if until > now}
         self._grace_until.update(dict.fromkeys(newcomers, now + NEWCOMER_GRACE))
 
+    def grant_grace_to_clients(self, members: Members, now: float) -> None:
+        """This node has another address. It cannot dial its clients, and they need time to find it."""
+        for key, member in self.watched.items():
+            if not members.rings.is_peer(key) and not member.timed_out:
+                member.reset(now + NEWCOMER_GRACE)
+
     def update(self, members: Members, now: float) -> None:
         """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
         self._metered, offline = members.metered, self._states.offline
