@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.anti_entropy import AntiEntropy
+from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.beat_schedule import BeatSchedule
 from smeg.liveness.detection import Detection
@@ -34,6 +34,8 @@ from smeg.liveness.reports import Reports
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
+
+__all__ = ["EMPTY_ROOT", "Heartbeat"]
 
 UPDATE_EVERY = 0.05
 """seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""

@@ -15,7 +15,7 @@ from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
     LOAD_BYTE,
     LOAD_TWO_BYTES,
-    RETURN,
+    RETURN_LENGTH,
     Instruction,
     attach_filter,
     discard_waiting,
@@ -108,7 +108,7 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
 def _accepting(*types: int, route: int | None = None) -> list[Instruction]:
     """A BPF program that accepts messages of these types. Messages of the type `route` it accepts only if they are
     about smegmesh's own routes."""
-    accept, refuse = (RETURN, 0, 0, 0xFFFFFFFF), (RETURN, 0, 0, 0)
+    accept, refuse = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF), (RETURN_LENGTH, 0, 0, 0)
     # A comparison says how many instructions to skip if it is true: here all up to the last one, which accepts.
     checks = [(JUMP_IF_EQUAL, len(types) - at + 3, 0, _as_read(kind)) for at, kind in enumerate(types)]
     own_routes = [

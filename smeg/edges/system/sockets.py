@@ -11,7 +11,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.model.device import MARK
 
-LOAD_BYTE, LOAD_TWO_BYTES, JUMP_IF_EQUAL, RETURN = 0x30, 0x28, 0x15, 0x06
+LOAD_BYTE, LOAD_TWO_BYTES, JUMP_IF_EQUAL, RETURN_LENGTH = 0x30, 0x28, 0x15, 0x06
 """Operations of classic BPF (linux/bpf_common.h)."""
 Instruction = tuple[int, int, int, int]
 """The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""

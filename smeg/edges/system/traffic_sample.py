@@ -7,7 +7,7 @@ import socket
 from ipaddress import IPv6Address
 
 from smeg.edges.system.pings import IDENTIFIER
-from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, RETURN, attach_filter
+from smeg.edges.system.sockets import JUMP_IF_EQUAL, LOAD_BYTE, LOAD_TWO_BYTES, RETURN_LENGTH, attach_filter
 
 _HEADER = 40
 """bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""
@@ -20,8 +20,8 @@ _FILTER = (
     (JUMP_IF_EQUAL, 0, 2, socket.IPPROTO_ICMPV6),
     (LOAD_TWO_BYTES, 0, 0, _HEADER + 4),
     (JUMP_IF_EQUAL, 1, 0, IDENTIFIER),
-    (RETURN, 0, 0, _HEADER),
-    (RETURN, 0, 0, 0),
+    (RETURN_LENGTH, 0, 0, _HEADER),
+    (RETURN_LENGTH, 0, 0, 0),
 )
 """A BPF program that keeps the header of every packet, except for the echo requests and replies that measure paths."""
 _BUFFER = 32 * 1024
