@@ -8,7 +8,7 @@ from itertools import permutations
 
 import pytest
 
-from smeg.documents.admin_documents import root_certificate, seal_admin_change, seal_history_list
+from smeg.documents.admin_documents import root_certificate, seal_admin_change, seal_history_list, seal_invite_end
 from smeg.documents.certificates import AdminCertificate, new_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
@@ -219,3 +219,16 @@ def test_a_node_that_uses_the_key_of_a_history_list_is_evicted_as_older_releases
     desk.take([seal_history_list(MESH.id, MESH.admin, MESH.admin_seed, 1, WALL, ()).raw])
     assert isinstance(desk.replica.admin_documents[node.key], HistoryList)
     assert desk.roster.verdict(node.key, WALL) is Verdict.REMOVED
+
+
+@pytest.mark.parametrize("expired", [False, True])
+def test_a_confirmed_member_that_is_not_listed_outlasts_the_expiry_of_its_token_but_not_a_cancellation(
+    expired: bool,
+) -> None:
+    token = MESH.invite("ending", uses=9, deadline=WALL + 10)
+    listed, confirmed, other = (MESH.joined(name, token, FOUNDER) for name in ("listed", "confirmed", "other"))
+    desk = desk_with(FOUNDER, listed, confirmed, other)
+    at = WALL + 10 if expired else WALL + 9
+    end = seal_invite_end(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
+    desk.take(document.raw for document in (end, *MESH.confirm([confirmed])))
+    assert set(desk.members) == {FOUNDER.key, listed.key} | ({confirmed.key} if expired else set())
