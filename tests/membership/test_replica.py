@@ -151,6 +151,7 @@ def test_an_evict_beats_every_record_and_leave_of_its_serial_for_ever(turn: bool
         leave = remove_of(NODE.leave(counter + 1))
         documents: list[Record | Remove] = [record_of(NODE.record(counter)), evict, leave]
         assert not present_after(documents, turn, NODE)
+        assert not present_after(documents[:2], turn, NODE), "without the leave"
     again = MESH.founder(serial=NODE.serial + 1)
     assert present_after([record_of(again.record(1)), evict], turn, NODE, again)
 
