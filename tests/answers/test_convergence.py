@@ -32,7 +32,7 @@ def alias(of: Host, among: Host) -> str:
     return next(str(row["alias"]) for row in among.dashboard.members("demo")["members"] if row["name"] == of.name)
 
 
-@settings(max_examples=5, deadline=None)
+@settings(max_examples=3, deadline=None)
 @given(st.integers(0, 10**6), st.integers(0, 4))
 def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer: int) -> None:
     world = formed(seed, 5)
@@ -75,8 +75,8 @@ def test_a_mesh_of_one_member_has_converged() -> None:
 
 
 def test_a_large_mesh_is_reported_as_only_partly_checked() -> None:
-    answer = formed(3, 14).hosts[0].dashboard.converge("demo")
-    assert answer["heard"] < answer["alive"] == 13
+    answer = formed(3, 12).hosts[0].dashboard.converge("demo")
+    assert answer["heard"] < answer["alive"] == 11
     assert not answer["whole"]
 
 

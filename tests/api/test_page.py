@@ -16,8 +16,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from tests.api.api_service import Service, api_service
-from tests.api.canned_meshes import Meshes, alone, many, twenty
-from tests.canned_daemon import canned_daemon
+from tests.api.canned_meshes import alone, many, twenty
+from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.loopback import daemon_factory
 from tests.nodes import PATIENCE, wait_for
 
@@ -34,20 +34,33 @@ position."""
 
 
 @pytest.fixture(scope="module")
-def bare(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
+def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
+    with canned_daemon(tmp_path_factory.mktemp("daemon") / "run" / "control.sock") as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def api(daemon: CannedDaemon, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
+    with api_service(tmp_path_factory.mktemp("api"), daemon.path) as service:
+        yield service
+
+
+@pytest.fixture(scope="module")
+def bare(browser: Browser, api: Service) -> Iterator[Page]:
     """The page without a token, for tests of its JavaScript modules."""
-    with api_service(tmp_path_factory.mktemp("bare"), Path("/nowhere")) as api:
-        page = browser.new_page()
-        page.goto(api.url)
-        yield page
-        page.close()
+    page = browser.new_page()
+    page.goto(api.url)
+    yield page
+    page.close()
 
 
 @contextmanager
-def opened(browser: Browser, api: Service) -> Iterator[Page]:
-    """Opens the page with the token, and waits until it is live. Errors in the page and requests to other places fail
-    the test."""
-    context = browser.new_context(viewport={"width": 1440, "height": 900})
+def opened(browser: Browser, api: Service, animated: bool = False) -> Iterator[Page]:
+    """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
+    the test. Animations are off by default, because they keep a processor busy."""
+    context = browser.new_context(
+        viewport={"width": 1440, "height": 900}, reduced_motion="no-preference" if animated else "reduce"
+    )
     context.set_default_timeout(20_000 * PATIENCE)
     page = context.new_page()
     wrong: list[str] = []
@@ -59,14 +72,6 @@ def opened(browser: Browser, api: Service) -> Iterator[Page]:
     yield page
     context.close()
     assert not wrong
-
-
-@contextmanager
-def shown(browser: Browser, folder: Path, meshes: Meshes) -> Iterator[Page]:
-    with canned_daemon(folder / "run" / "control.sock") as daemon:
-        meshes.serve(daemon)
-        with api_service(folder / "api", daemon.path) as api, opened(browser, api) as page:
-            yield page
 
 
 def until(page: Page, condition: str) -> None:
@@ -92,9 +97,12 @@ def test_without_the_token_it_asks_for_it_and_takes_only_the_right_one(browser: 
             page.close()
 
 
-def test_twenty_nodes_are_shown_with_their_states_and_events(browser: Browser, tmp_path: Path) -> None:
+def test_twenty_nodes_are_shown_with_their_states_and_events(
+    browser: Browser, daemon: CannedDaemon, api: Service
+) -> None:
     made = twenty()
-    with shown(browser, tmp_path, made) as page:
+    made.serve(daemon)
+    with opened(browser, api, animated=True) as page:
         assert page.get_by_role("tab").all_inner_texts() == ["All20", "europe14", "asia9"]
         chips = page.locator("#chips button").all_inner_texts()
         assert [" ".join(chip.split()) for chip in chips] == ["alive 20", "daemon-down 1", "pruned 1", "quarantined 1"]
@@ -124,9 +132,10 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(browser: Browser, t
 
 
 def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_page(
-    browser: Browser, tmp_path: Path
+    browser: Browser, daemon: CannedDaemon, api: Service
 ) -> None:
-    with shown(browser, tmp_path, many(3000)) as page:
+    many(3000).serve(daemon)
+    with opened(browser, api) as page:
         page.locator("#shown").get_by_text("3,000 members", exact=True).wait_for()
         assert page.locator("#table").get_attribute("aria-rowcount") == "3001"
         assert page.locator(".rows .row").count() < 40
@@ -197,8 +206,9 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
     assert shown == ["lyon was evicted", "no daemon"]
 
 
-def test_a_keyboard_is_enough(browser: Browser, tmp_path: Path) -> None:
-    with shown(browser, tmp_path, twenty()) as page:
+def test_a_keyboard_is_enough(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+    twenty().serve(daemon)
+    with opened(browser, api) as page:
         page.keyboard.press("l")
         page.keyboard.press("ArrowDown")
         page.keyboard.press("ArrowDown")

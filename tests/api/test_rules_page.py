@@ -25,7 +25,7 @@ RIGHT = WRONG.replace("prts", "ports")
 @contextmanager
 def opened(browser: Browser, api: Service) -> Iterator[Page]:
     """Opens the dialog. Errors in the page fail the test."""
-    page = browser.new_page()
+    page = browser.new_page(reduced_motion="reduce")
     page.set_default_timeout(20_000 * PATIENCE)
     wrong: list[str] = []
     page.on("pageerror", lambda error: wrong.append(str(error)))
