@@ -24,7 +24,7 @@ from smeg.answers.notes import MESH_ADDRESSES_OPEN, member_notes, notes
 from smeg.answers.path_reports import PathReport, affects_paths
 from smeg.answers.plan_reports import changes, describe
 from smeg.answers.problems import name_conflicts, path_problems
-from smeg.answers.route_reports import Reports
+from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
 from smeg.answers.shares import shared
 from smeg.core import Message
@@ -158,9 +158,9 @@ class Dashboard:
                 return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
         return answer
 
-    def _route_reports(self, wall: int) -> Reports:
+    def _route_reports(self, wall: int) -> RouteReports:
         expected = forecast(self._node, self._effective_policy(), self._meshes, (), wall)
-        return Reports(self._node, self._meshes, expected, wall)
+        return RouteReports(self._node, self._meshes, expected, wall)
 
     def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""

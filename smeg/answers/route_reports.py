@@ -33,7 +33,7 @@ Views = Mapping[str, MeshView]
 
 
 @dataclass(frozen=True, slots=True)
-class Reports:
+class RouteReports:
     own: NodeKey
     views: Views
     """By mesh id."""

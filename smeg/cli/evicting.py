@@ -46,9 +46,9 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     name, NAME.PEER or its address.
     """
     warn_of_losses(settings, mesh, node, yes)
-    guests = {"with_guests": True} if with_guests else {}
+    option = {"with_guests": True} if with_guests else {}
     began = time.monotonic()
-    result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **guests})
+    result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **option})
     if wait:
         result = {**result, **_await_applied(settings, mesh, result.get("tunnels") or (), began)}
     settings.show(result, lambda _: _show_eviction(mesh, node, result))
@@ -78,10 +78,10 @@ def _show_eviction(mesh: str, node: str, result: Mapping[str, Any]) -> None:
         for kind, explanation in _NOT_APPLIED.items():
             if result.get(kind):
                 report(kind, f"{names_of(result[kind])} ({explanation})")
-    guests = rows_of(result, "guests")
+    admitted = rows_of(result, "guests")
     for stays, explanation in ((False, "removed with it"), (True, "admitted by it, and still members")):
-        if names := names_of(guest for guest in guests if guest.get("stays") is stays):
+        if names := names_of(row for row in admitted if row.get("stays") is stays):
             report("guests", f"{explanation}: {names}")
-    if any(guest.get("stays") is True for guest in guests):
+    if any(row.get("stays") is True for row in admitted):
         gone = str(result.get("node"))[:ID_SHOWN]
         report("hint", f"`smeg-cli evict {mesh} {gone} --with-guests` removes them too")

@@ -56,7 +56,7 @@ def members(result: Row) -> None:
         click.echo("\n" + "\n".join(remarks))
     if statics := rows_of(result, "statics"):
         click.echo()
-        show_rows(statics, _DEVICE_COLUMNS, _OPTIONAL)
+        show_rows(statics, _STATIC_CLIENT_COLUMNS, _OPTIONAL)
 
 
 def _remarks(rows: Sequence[Row]) -> Iterator[str]:
@@ -312,7 +312,7 @@ _MEMBER_COLUMNS: Mapping[str, Cell] = {
     "PRESHARED KEY": _key_age,
     "IPV4": "ipv4",
 }
-_DEVICE_COLUMNS: Mapping[str, Cell] = {
+_STATIC_CLIENT_COLUMNS: Mapping[str, Cell] = {
     "DEVICE": "name",
     "ADDRESS": "address",
     "STATE": "state",

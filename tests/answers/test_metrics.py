@@ -291,10 +291,10 @@ def test_only_valid_requests_to_a_loopback_name_get_the_page(bench: Bench, reque
 def test_silent_connections_end_and_do_not_keep_others_out(bench: Bench) -> None:
     silent = [bench.client() for _ in range(MAX_CONNECTIONS + 5)]
     assert bench.receive(bench.client("GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")).startswith(b"HTTP/1.1 200")
-    assert len(bench.server._connections) <= MAX_CONNECTIONS
+    assert len(bench.server.connections) <= MAX_CONNECTIONS
     bench.now = CONNECTION_TIMEOUT + 1
     bench.server.tick(bench.now)
-    assert bench.server._connections == {}
+    assert not bench.server.connections
     for each in silent:
         each.close()
 

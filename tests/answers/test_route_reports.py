@@ -9,7 +9,7 @@ import pytest
 from smeg import messages as m
 from smeg.answers.forecast import forecast
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.route_reports import Reports
+from smeg.answers.route_reports import RouteReports
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.load_sharing import DEFAULT
@@ -42,10 +42,10 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
     return found
 
 
-def reports(world: Meshes, label: str, policy: RoutePolicy = PLAIN) -> Reports:
+def reports(world: Meshes, label: str, policy: RoutePolicy = PLAIN) -> RouteReports:
     daemon = world.daemons[label]
     known = views(world, daemon)
-    return Reports(daemon.key, known, forecast(daemon.key, policy, known, (), WALL), WALL)
+    return RouteReports(daemon.key, known, forecast(daemon.key, policy, known, (), WALL), WALL)
 
 
 def walk(answer: dict[str, object]) -> list[tuple[str, str, str]]:

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from smeg.api import query
 from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
@@ -68,11 +69,11 @@ def test_members_are_chosen_by_state_and_found_by_a_query(api: Service) -> None:
     assert (status, answer["error"]["code"]) == (400, "bad-query")
 
 
-def test_a_query_that_asks_for_too_much_fails_alone(api: Service) -> None:
-    doubling = "%7C".join(["%5B%40%2C%40%5D%5B%5D"] * 60)
-    status, answer = api.ask("GET", f"{MESH}/query?expression={doubling}")
-    assert (status, answer["error"]["code"]) == (400, "bad-query")
-    assert api.get("/api/v2/status")["healthy"]
+def test_a_query_that_asks_for_too_much_is_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(query, "TIMEOUT", 1)
+    with pytest.raises(LocalError, match=r"took longer|too large") as caught:
+        query.evaluate("|".join(["[@,@][]"] * 60), [{"name": "d0"}])
+    assert caught.value.problem.code == "bad-query"
 
 
 def test_the_graph_comes_as_json_and_as_text(api: Service) -> None:

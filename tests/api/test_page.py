@@ -110,11 +110,11 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         _row(page, "laptop-ada").click()
         page.get_by_role("heading", name="laptop-ada").wait_for()
         page.get_by_role("button", name="Path from here").click()
-        page.locator("#way").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
+        page.locator("#path").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
         page.locator("#search").fill("")
         page.locator("#search").fill("phone-ada")
         _row(page, "phone-ada").click(modifiers=["Shift"])
-        page.locator("#way").get_by_text("laptop-ada → porto-1 → turin-1 → phone-ada").wait_for()
+        page.locator("#path").get_by_text("laptop-ada → porto-1 → turin-1 → phone-ada").wait_for()
         page.locator("#events").get_by_role("button", name="cairo-1").click()
         page.locator("#detail").get_by_role("heading", name="Events").wait_for()
         # The signs of the states differ in shape, not only in colour.

@@ -13,7 +13,7 @@ import pytest
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.serving.code_client import fetch_token, offer_token
-from smeg.edges.serving.code_server import MOST_SILENT
+from smeg.edges.serving.code_server import MAX_SILENT
 from smeg.errors import LocalError
 from smeg.local.code_words import FIRST
 from smeg.local.codes import ATTEMPTS, Code
@@ -40,7 +40,7 @@ def silent() -> Iterator[ExitStack]:
 def test_silent_connections_keep_nobody_from_using_a_code(silent: ExitStack, host: str) -> None:
     port = free_port()
     code = Code(*offer_token("the token", SECONDS, port), Endpoint(host, port))
-    for _ in range(2 * MOST_SILENT):
+    for _ in range(2 * MAX_SILENT):
         silent.enter_context(socket.create_connection((host, port)))
     assert fetch_token(code) == ("the token", code.endpoint)
 

@@ -11,7 +11,8 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from smeg.edges.serving.dns_server import IDLE, MAX_CONNECTIONS, MAX_QUERY, MAX_UNREAD, DnsServer, Source
+from smeg.edges.serving.dns_server import IDLE, MAX_CONNECTIONS, MAX_QUERY, DnsServer
+from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
 from tests.nodes import wait_for
 
@@ -23,11 +24,11 @@ def doubled(query: bytes, tcp: bool, now: float) -> bytes | None:
     return None if query == b"silence" else (b"tcp " if tcp else b"udp ") + query + query
 
 
-def everybody(_: Source) -> bool:
+def everybody(_: Address) -> bool:
     return True
 
 
-def nobody(_: Source) -> bool:
+def nobody(_: Address) -> bool:
     return False
 
 
@@ -37,7 +38,7 @@ class Bench:
     def __init__(self, server: DnsServer) -> None:
         self.server = server
         self.now = 0.0
-        self.may_ask: Callable[[Source], bool] = everybody
+        self.may_ask: Callable[[Address], bool] = everybody
         self.clients: list[socket.socket] = []
 
     def serve(self) -> None:
@@ -46,7 +47,7 @@ class Bench:
 
     def connections(self) -> int:
         self.serve()
-        return len(self.server._connections)
+        return len(self.server.connections)
 
     def client(self, kind: socket.SocketKind) -> socket.socket:
         family = socket.AF_INET6 if self.server.address.version == 6 else socket.AF_INET
@@ -97,7 +98,7 @@ def framed(*queries: bytes) -> bytes:
 
 
 @pytest.mark.parametrize("address", [HERE, IPv4Address("127.0.0.1")])
-def test_both_protocols_are_answered_at_one_port(address: Source) -> None:
+def test_both_protocols_are_answered_at_one_port(address: Address) -> None:
     with bench(address) as made:
         udp, tcp = made.udp(), made.tcp()
         udp.send(b"ab")
@@ -181,7 +182,7 @@ def test_one_connection_too_many_ends_the_quietest() -> None:
         last = made.clients[-1]
         last.send(framed(b"a"))
         assert made.receive(last) == framed(b"tcp aa")
-        assert len(made.server._connections) == MAX_CONNECTIONS
+        assert len(made.server.connections) == MAX_CONNECTIONS
 
 
 def test_a_client_that_does_not_read_is_not_read_and_its_buffer_is_bounded() -> None:
@@ -196,8 +197,8 @@ def test_a_client_that_does_not_read_is_not_read_and_its_buffer_is_bounded() -> 
             except BlockingIOError:
                 stuck += 1
             made.serve()
-            (connection,) = made.server._connections.values()
-            assert len(connection.unsent) <= MAX_UNREAD + 4096
+            (connection,) = made.server.connections
+            assert len(connection.unsent) <= MAX_UNSENT + 4096
             assert len(connection.unread) <= 2 * MAX_QUERY
         assert not select.select([made.server.descriptor], [], [], 0)[0], "it is not woken in vain"
         answer = framed(b"tcp " + b"x" * 2000)

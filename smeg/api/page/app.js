@@ -186,7 +186,7 @@ function choose(id, second = false) {
 
 function clearPath() {
   graph.highlightedPath = [];
-  byId("way").hidden = true;
+  byId("path").hidden = true;
   graph.draw();
 }
 
@@ -218,7 +218,7 @@ async function showPath(from, to) {
         steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule))),
       )
     : null;
-  const panel = byId("way");
+  const panel = byId("path");
   panel.replaceChildren(
     ...[
       h("b", {}, ids ? names.join(" → ") : `No path from ${names[0]} to ${names.at(-1)}`),

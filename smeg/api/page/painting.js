@@ -181,7 +181,7 @@ function drawHighlightedPath(graph) {
   context.lineJoin = "round";
   for (const [width, colour] of [
     [7, "ground"],
-    [3.5, "way"],
+    [3.5, "path"],
   ]) {
     context.beginPath();
     points.forEach((point, index) => (index ? context.lineTo(point.x, point.y) : context.moveTo(point.x, point.y)));
@@ -189,7 +189,7 @@ function drawHighlightedPath(graph) {
     context.strokeStyle = graph.colour(colour);
     context.stroke();
   }
-  context.fillStyle = graph.colour("way");
+  context.fillStyle = graph.colour("path");
   for (let index = 1; index < points.length; index++) arrow(graph, points[index - 1], points[index]);
 }
 

@@ -34,11 +34,11 @@ LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""
 ANSWERED, UNKNOWN, WRONG = b"\0", b"\1", b"\2"
 """The first byte of an answer."""
-MAX_OFFER = 64 * 1024
+MAX_LOCAL_REQUEST = 64 * 1024
 """bytes."""
 _EXCHANGE_TIMEOUT = 15.0
 """seconds that one exchange may take."""
-MOST_SILENT = 256
+MAX_SILENT = 256
 """connections on which nothing has arrived yet."""
 _NOBODY = 65534
 
@@ -57,7 +57,7 @@ class SilentConnections:
 
     def add(self, writer: asyncio.StreamWriter) -> None:
         self._hosts[writer] = _network(writer.get_extra_info("peername"))
-        if len(self._hosts) > MOST_SILENT:
+        if len(self._hosts) > MAX_SILENT:
             (busiest, _), *_ = Counter(self._hosts.values()).most_common(1)
             oldest = next(each for each, host in self._hosts.items() if host == busiest)
             self.remove(oldest)
@@ -84,7 +84,7 @@ class CodeServer:
     def __init__(self, owner: int, group: int | None) -> None:
         self._owner = owner
         self._group = group
-        self._offers = ActiveCodes(os.urandom, time.time)
+        self._codes = ActiveCodes(os.urandom, time.time)
         self._silent = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
@@ -100,8 +100,8 @@ class CodeServer:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(max(0.0, deadline - time.monotonic())):
                         await self._changed.wait()
-                self._offers.expire(time.monotonic())
-                deadline = self._offers.next_deadline()
+                self._codes.expire(time.monotonic())
+                deadline = self._codes.next_deadline()
         local_task.cancel()
         if self._router is not None:
             await self._router.close()
@@ -111,7 +111,7 @@ class CodeServer:
         # by now.
         while True:
             connection, _ = await asyncio.get_running_loop().sock_accept(local)
-            await self._serve_local(port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_OFFER))
+            await self._serve_local(port, *await asyncio.open_unix_connection(sock=connection, limit=MAX_LOCAL_REQUEST))
 
     async def _serve_local(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one request of `smeg-cli`.
@@ -124,15 +124,15 @@ class CodeServer:
             with suppress(OSError, ValueError, TimeoutError, KeyError, TypeError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = orjson.loads(await reader.readline())
-                answer = await self._open_at_router(port) if "router" in request else self._add_offer(request)
+                answer = await self._open_at_router(port) if "router" in request else self._add_code(request)
                 writer.write(orjson.dumps(answer) + b"\n")
                 self._changed.set()
         await _close(writer)
 
-    def _add_offer(self, request: dict[str, Any]) -> dict[str, Any]:
+    def _add_code(self, request: dict[str, Any]) -> dict[str, Any]:
         try:
             deadline = time.monotonic() + float(request["seconds"])
-            number, words = self._offers.add(str(request["token"]).encode(), deadline)
+            number, words = self._codes.add(str(request["token"]).encode(), deadline)
         except LocalError as error:
             return {"error": [error.problem.code, error.problem.message, error.problem.hint]}
         return {"number": number, "words": words}
@@ -157,19 +157,19 @@ class CodeServer:
         finally:
             self._silent.remove(writer)
         number, message = read_opening(opening)
-        offer = self._offers.attempt(number, time.monotonic())
-        if offer is None:
+        code = self._codes.attempt(number, time.monotonic())
+        if code is None:
             writer.write(UNKNOWN)
             return
-        inviter = Inviter(number, offer.words, message)
+        inviter = Inviter(number, code.words, message)
         writer.write(ANSWERED + inviter.answer)
         if not inviter.is_right(await reader.readexactly(PROOF_BYTES)):
-            writer.write(WRONG + bytes([offer.attempts]))
+            writer.write(WRONG + bytes([code.attempts]))
             return
-        box = inviter.give(offer.token)
+        box = inviter.give(code.token)
         writer.write(ANSWERED + LENGTH.pack(len(box)) + box)
         if inviter.received(await reader.readexactly(PROOF_BYTES)):
-            self._offers.end(number, offer)
+            self._codes.end(number, code)
 
 
 async def _close(writer: asyncio.StreamWriter) -> None:

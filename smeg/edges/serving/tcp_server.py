@@ -1,0 +1,167 @@
+"""Accepts TCP connections and moves their bytes, without ever waiting. The servers of DNS and metrics interpret
+them."""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+MAX_UNSENT = 64 * 1024
+"""bytes that a client has not read yet. Above this number no more of its requests are read."""
+READ_SIZE = 1024
+"""bytes that are read from a connection at once. The answers to the requests in them are all that a connection may hold
+beyond `MAX_UNSENT`."""
+ACCEPT_BATCH = 64
+"""new connections that are accepted at once."""
+ACCEPT_PAUSE = 1.0
+"""seconds without new connections after the file descriptors ran out."""
+_BACKLOG = 64
+
+Address = IPv4Address | IPv6Address
+
+
+@dataclass(slots=True)
+class Connection:
+    socket: socket.socket
+    since: float
+    """When its timeout began."""
+    unread: bytearray = field(default_factory=bytearray)
+    unsent: bytearray = field(default_factory=bytearray)
+    ended: bool = False
+    """Whether nothing more is read. The connection is closed when everything has been sent."""
+
+    @property
+    def is_reading(self) -> bool:
+        return not self.ended and len(self.unsent) <= MAX_UNSENT
+
+    def abort(self) -> None:
+        self.ended = True
+        self.unsent.clear()
+
+
+class TcpServer:
+    """Listens from construction to `close`. With `port` 0 a free port is taken. Raises `OSError`.
+
+    A connection is closed `timeout` seconds after its `since`. Beyond `max_connections`, the one with the oldest
+    `since` is closed."""
+
+    def __init__(self, address: Address, port: int, max_connections: int, timeout: float) -> None:
+        self._max_connections = max_connections
+        self._timeout = timeout
+        self._connections: dict[int, Connection] = {}
+        self._paused_until: float | None = None
+        self._listener = socket.socket(family_of(address), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        try:
+            self._listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            self._listener.bind((str(address), port))
+            self._listener.listen(_BACKLOG)
+        except OSError:
+            self._listener.close()
+            raise
+        self.port: int = self._listener.getsockname()[1]
+        self.endpoint = f"[{address}]:{self.port}" if address.version == 6 else f"{address}:{self.port}"
+        self._epoll = select.epoll()
+        self._epoll.register(self._listener, select.EPOLLIN)
+
+    @property
+    def descriptor(self) -> int:
+        """Readable when there is something to serve."""
+        return self._epoll.fileno()
+
+    @property
+    def connections(self) -> Collection[Connection]:
+        return list(self._connections.values())
+
+    def next_deadline(self) -> float | None:
+        timeouts = [connection.since + self._timeout for connection in self.connections]
+        return min([*timeouts, *([self._paused_until] if self._paused_until is not None else [])], default=None)
+
+    def tick(self, now: float) -> None:
+        """Close the connections whose timeout has passed."""
+        for connection in self.connections:
+            if now >= connection.since + self._timeout:
+                self._disconnect(connection)
+        if self._paused_until is not None and now >= self._paused_until:
+            self._paused_until = None
+            self._epoll.register(self._listener, select.EPOLLIN)
+
+    def close(self) -> None:
+        for connection in self.connections:
+            self._disconnect(connection)
+        self._listener.close()
+        self._epoll.close()
+
+    def _poll(self, received: Callable[[Connection], None], is_allowed: Callable[[Address], bool], now: float) -> None:
+        """Accept, read and write as much as is possible now. `received` gets each connection that has new bytes."""
+        for descriptor, events in self._epoll.poll(0):
+            if descriptor == self._listener.fileno():
+                self._accept(is_allowed, now)
+            elif (connection := self._connections.get(descriptor)) is not None:
+                if events & ~select.EPOLLOUT and connection.is_reading and _read(connection):
+                    received(connection)
+                self._write(connection)
+
+    def _accept(self, is_allowed: Callable[[Address], bool], now: float) -> None:
+        for _ in range(ACCEPT_BATCH):
+            try:
+                sock, (host, *_) = self._listener.accept()
+            except BlockingIOError:
+                return
+            except ConnectionError:
+                continue
+            except OSError:
+                self._paused_until = now + ACCEPT_PAUSE
+                self._epoll.unregister(self._listener)
+                return
+            if not is_allowed(source_address(host)):
+                sock.close()
+                continue
+            sock.setblocking(False)
+            if len(self._connections) >= self._max_connections:
+                self._disconnect(min(self.connections, key=lambda each: each.since))
+            self._connections[sock.fileno()] = Connection(sock, now)
+            self._epoll.register(sock, select.EPOLLIN)
+
+    def _write(self, connection: Connection) -> None:
+        try:
+            if connection.unsent:
+                del connection.unsent[: connection.socket.send(connection.unsent)]
+        except BlockingIOError:
+            pass
+        except OSError:
+            connection.abort()
+        if connection.ended and not connection.unsent:
+            self._disconnect(connection)
+            return
+        events = (select.EPOLLIN if connection.is_reading else 0) | (select.EPOLLOUT if connection.unsent else 0)
+        self._epoll.modify(connection.socket, events)
+
+    def _disconnect(self, connection: Connection) -> None:
+        del self._connections[connection.socket.fileno()]
+        connection.socket.close()
+
+
+def _read(connection: Connection) -> bool:
+    """Returns whether new bytes have arrived."""
+    try:
+        data = connection.socket.recv(READ_SIZE)
+    except BlockingIOError:
+        return False
+    except OSError:
+        connection.abort()
+        return False
+    connection.ended = not data
+    connection.unread += data
+    return bool(data)
+
+
+def family_of(address: Address) -> socket.AddressFamily:
+    return socket.AF_INET6 if address.version == 6 else socket.AF_INET
+
+
+def source_address(host: str) -> Address:
+    """The address of a client, without its zone."""
+    return ip_address(host.partition("%")[0])
