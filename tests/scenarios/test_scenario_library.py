@@ -132,8 +132,8 @@ def test_a_route_without_its_loop_check_is_found(monkeypatch: pytest.MonkeyPatch
             return []
         advertisements = (
             (mesh, advertised[prefix])
-            for mesh, side in self._sides.items()
-            for advertised in side.advertisements.values()
+            for mesh, own_mesh in self._meshes.items()
+            for advertised in own_mesh.advertisements.values()
             if prefix in advertised
         )
         return [
