@@ -372,5 +372,5 @@ def _link_changes(flap: a.Flap) -> Iterator[tuple[float, bool]]:
 
 def _describe(event: Event, hosts: tuple[str, ...]) -> str:
     verb = a.WORDS[type(event.action)]
-    whom = ", ".join(hosts[:4]) + (f" and {len(hosts) - 4} more" if len(hosts) > 4 else "")
-    return f"{verb} {whom}" if whom and not isinstance(event.action, a.Heal) else verb
+    subjects = ", ".join(hosts[:4]) + (f" and {len(hosts) - 4} more" if len(hosts) > 4 else "")
+    return f"{verb} {subjects}" if subjects and not isinstance(event.action, a.Heal) else verb

@@ -144,7 +144,7 @@ def check_writable(path: Path) -> None:
             with file.open("ab"):
                 pass
     except OSError as error:
-        raise LocalError("unwritable", f"cannot write {path}: {error.strerror}", "name another place") from error
+        raise LocalError("unwritable", f"cannot write {path}: {error.strerror}", "name another path") from error
     finally:
         for entry in made:
             with suppress(OSError):

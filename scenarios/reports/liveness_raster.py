@@ -135,10 +135,10 @@ class _Beliefs:
         state = self._state[host]
         if state not in (kind.value for kind in HostState):
             return OUTSIDE
-        able = sum(self._running[mesh] for mesh in self._meshes[host]) - self._up(host) * len(self._meshes[host])
+        observers = sum(self._running[mesh] for mesh in self._meshes[host]) - self._up(host) * len(self._meshes[host])
         count = self._dead[host]
-        shade = min(SHADES - 1, count * SHADES // (able + 1)) if able > 0 else 0
-        if count >= able > 0:
+        shade = min(SHADES - 1, count * SHADES // (observers + 1)) if observers > 0 else 0
+        if count >= observers > 0:
             shade = SHADES - 1
         if self._up(host):
             return WRONG + shade if count > 0 else ALIVE

@@ -88,7 +88,7 @@ def faults(run: RunData) -> str:
         wide = 14 + 6.7 * len(text)
         free = end + wide if end + wide < WIDE else max(end, begin + 8)
         lane = next(
-            (number for number, taken in enumerate(lanes) if taken + 14 < _starts(begin, end, wide)), len(lanes)
+            (number for number, used_to in enumerate(lanes) if used_to + 14 < _starts(begin, end, wide)), len(lanes)
         )
         if lane >= MOST_LANES:
             left_out += 1
@@ -107,11 +107,11 @@ def _starts(begin: float, end: float, wide: float) -> float:
 def _event_label(event: EventSpan, all_hosts: int) -> str:
     count = len(event.hosts)
     some = f"{count} hosts" if count < all_hosts else "everyone"
-    whom = event.hosts[0] if count == 1 else some if count else ""
+    subjects = event.hosts[0] if count == 1 else some if count else ""
     if event.ends:
-        whom = f"ends for {whom}" if whom else "ends"
+        subjects = f"ends for {subjects}" if subjects else "ends"
     named = f"{event.name}: " if event.name != event.verb and not event.name.startswith(f"{event.verb}-") else ""
-    return f"{named}{event.verb} {whom}".strip() if event.verb != "heal" else f"{named}heal"
+    return f"{named}{event.verb} {subjects}".strip() if event.verb != "heal" else f"{named}heal"
 
 
 def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, text: str) -> str:

@@ -217,23 +217,23 @@ class Script:
     def counts(self, nodes: int) -> dict[str, int]:
         """The number of hosts in each group if there are `nodes` in all. Raises `LocalError` if the groups do not add
         up to that."""
-        given = {group.name: _counted(group, nodes) for group in self.hosts if group.count != REST}
-        left = nodes - sum(given.values())
+        counts = {group.name: _counted(group, nodes) for group in self.hosts if group.count != REST}
+        left = nodes - sum(counts.values())
         rest_groups = [group.name for group in self.hosts if group.count == REST]
         where = f"{self.source or self.name}:{min(group.line for group in self.hosts)}: hosts"
         if left < len(rest_groups):
-            least = sum(given.values()) + len(rest_groups)
+            least = sum(counts.values()) + len(rest_groups)
             hint = f"at least --nodes {least}, or `nodes: {least}` in the script"
             raise LocalError("too-few-nodes", f"{where}: need more than {nodes} in all", hint)
         # Percentages are rounded down, so a few hosts may be left over.
         if not rest_groups and left >= (1 if self.fixed else len(self.hosts)):
             hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
             raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - left}, not {nodes}", hint)
-        given.update(
+        counts.update(
             (name, left // len(rest_groups) + (index < left % len(rest_groups)))
             for index, name in enumerate(rest_groups)
         )
-        return {group.name: given[group.name] for group in self.hosts}
+        return {group.name: counts[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:
         counts = self.counts(nodes)

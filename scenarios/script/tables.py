@@ -81,7 +81,7 @@ def _short(text: str, most: int) -> str:
         raise ValueError(f"has {len(text)} characters")
     if wrong := undecoded(text):
         raise ValueError(wrong)
-    odd = _NO_TEXT.search(text)
-    if odd is not None:
-        raise ValueError(f"holds U+{ord(odd[0]):04X}, which nobody can read")
+    control = _NO_TEXT.search(text)
+    if control is not None:
+        raise ValueError(f"holds U+{ord(control[0]):04X}, which nobody can read")
     return text

@@ -36,25 +36,25 @@ def populate(
     """
     first, *others = hosts
     outside = set(clients)
-    papers = Papers(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
-    founded = papers.mesh
+    signer = Papers(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
+    founded = signer.mesh
     rings = Rings.of(tuple(sorted(host.key for host in hosts if host not in outside)))
-    documents = [*papers.shared, *papers.confirm(host.key for host in others)]
-    record = papers.record(first.name, first.address, papers.credential, first.identity, NodeRole.PEER)
+    documents = [*signer.shared, *signer.confirm(host.key for host in others)]
+    record = signer.record(first.name, first.address, signer.credential, first.identity, NodeRole.PEER)
     documents.append(record)
     stored = {first: replace(founded, documents=tuple(documents))}
     for host in others:
         role = NodeRole.CLIENT if host in outside else NodeRole.PEER
         wireguard = new_secret(host.runtime.entropy)
         expires = WALL_START + certified[host] if certified and host in certified else None
-        certificate, credential = papers.admit(
+        certificate, credential = signer.admit(
             host.key, x25519_public(wireguard), x25519_public(host.curve), role, expires
         )
         via = rings.favourites(host.key)[:1] if role is NodeRole.CLIENT else ()
         more = (extra or {}).get(host)
-        record = papers.record(host.name, host.address, credential.hash, host.identity, role, via, more)
+        record = signer.record(host.name, host.address, credential.hash, host.identity, role, via, more)
         documents += [certificate.raw, credential.raw, record]
-        admission = (*papers.shared, certificate.raw, credential.raw)
+        admission = (*signer.shared, certificate.raw, credential.raw)
         mesh = StoredMesh(founded.id, name, founded.root, name, WIREGUARD_PORT, wireguard, admission)
         stored[host] = replace(mesh, documents=(*admission, record))
     world.know(founded.id, documents)

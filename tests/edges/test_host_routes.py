@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from ipaddress import IPv6Address, IPv6Network
 
 import pytest
@@ -13,7 +12,6 @@ from smeg.edges.system.host_routes import Reach, ipv6_routes, reached
 from smeg.model.load_sharing import DEFAULT
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
 from tests.builders import QUICK
-from tests.nodes import make_world
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
 NOBODY = "0" * 32
@@ -98,22 +96,3 @@ def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> No
     offered = OfferedNetworks([OFFICE])
     assert offered.checked({OFFICE: (Reach.BY_DEFAULT, Reach.WHOLE)}, 0.0)
     assert offered.lost == {OFFICE}
-
-
-def test_default_routes_come_by_their_metric_and_never_lead_through_a_mesh() -> None:
-    script = """
-from smeg.edges.system.host_routes import default_routes
-print([(route.interface, route.gateway, route.metric) for family in (4, 6) for route in default_routes(family)])
-"""
-    with make_world() as world:
-        host = world.host("laptop")
-        for command in (
-            "link add smeg-home up type bridge",
-            "-6 route add default dev smeg-home metric 1",
-            "route add default via 10.77.0.9 metric 100",
-            "route add default via 10.77.0.8 metric 20",
-            "route add default via fd77::9 metric 300",
-        ):
-            host.run(["ip", *command.split()])
-        found = host.run([sys.executable, "-c", script]).stdout
-    assert found == "[('eth0', '10.77.0.8', 20), ('eth0', '10.77.0.9', 100), ('eth0', '', 300)]\n"

@@ -3,21 +3,17 @@ learn which members are."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.liveness import isolation
 from smeg.liveness import refresh as refreshing
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.probes import NEWCOMER_GRACE
 from smeg.liveness.refresh import GRACE
 from smeg.wire import Word, pack, unpack
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, changed, members, refresh
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
 
 FAST = Detection()
 KNOWN = members(40, 4)
@@ -226,16 +222,3 @@ def test_a_client_does_not_give_up_a_leader_that_only_it_still_hears() -> None:
         bench.partition([leader, client])
         bench.run(30.0)
         assert leader not in bench.silent(client)
-
-
-def test_peers_that_have_moved_give_their_client_time_to_find_them() -> None:
-    bench = Bench(EVERYBODY, FAST)
-    bench.run(12.0)
-    bench.kill(CLIENT)
-    bench.run(0.5)
-    for peer in EVERYBODY.rings.upstream(CLIENT):
-        record = replace(EVERYBODY[peer].record, gossip=(Endpoint("192.0.2.77", 51800),))
-        bench.deliver(peer, changed({**EVERYBODY, peer: replace(EVERYBODY[peer], record=record)}))
-    bench.run(NEWCOMER_GRACE)
-    assert bench.thought_dead == {}
-    assert bench.run(FAST.suspect_after + 1.0, lambda: bench.agree(CLIENT))

@@ -164,6 +164,13 @@ timeline: [{at: 1 s, pause: {hosts: peers-2, lasts: 5 s}}, {at: 20 s, pause: {ho
     assert (first.at, first.until, second.at, second.until) == pytest.approx((1.0, 6.0, 20.0, 22.0), abs=0.2)
 
 
+def test_a_long_run_has_fewer_samples_with_the_same_sums(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("scenarios.playing.time_series.MOST_SAMPLES", 4)
+    done = run_data("hosts: {peers: {count: 3}}\nlasts: 16 s\n", 3).play
+    assert [sample.at for sample in done.series.samples] == [0.0, 8.0, 16.0]
+    assert sum(sample.volume for sample in done.series.samples) == sum(volume for _, volume in done.sent.values())
+
+
 ROWS = st.integers(1, 40).flatmap(lambda wide: st.lists(st.binary(min_size=wide, max_size=wide), min_size=1))
 
 

@@ -9,6 +9,8 @@ import pytest
 
 from actors.device import DeviceActor
 from scenarios.playing.verdicts import Play
+from scenarios.script.reading import parse
+from scenarios.searching.attempt import Case, attempt
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
 from tests.scenarios.playing import played_on_stage
@@ -101,3 +103,10 @@ def test_a_peer_that_lost_its_power_hears_of_its_clients_anew() -> None:
 def test_a_stopped_daemon_has_no_interface() -> None:
     lost = "expect: {eventually: [{unreachable: {hosts: peers-1, to: peers-2}, within: 0.5 s}]}\n"
     assert found_after(played("timeline: [{stop: peers-2}]\n" + lost), "unreachable") < 0.5
+
+
+def test_a_client_is_not_pruned_when_both_of_its_peers_move() -> None:
+    """They cannot dial it, and it knows only their old addresses. The seeds choose the peers that move."""
+    text = "timeline: [{at: 5 s, roam: 3 of peers}]\nexpect: {always: [no-live-node-pruned]}\n"
+    script = parse(HOSTS + text, "made.yaml")
+    assert [seed for seed in range(1, 7) if attempt(Case(script, 5, seed)).failures] == []

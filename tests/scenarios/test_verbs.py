@@ -55,6 +55,12 @@ def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_o
     assert all(thought[name] == {"peers-2"} for name in others)
 
 
+def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
+    done, stage = played("timeline: [{at: 1 s, flap: {hosts: peers-2, lasts: 4 s, down: 2 s, up: 1 s}}]\nlasts: 0\n")
+    assert [(round(at), is_up) for at, _, is_up in done.series.acts] == [(1, False), (3, True), (4, False), (5, True)]
+    assert stage.players["peers-2"].station.link is None
+
+
 # Clocks.
 
 
