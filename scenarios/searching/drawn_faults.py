@@ -177,10 +177,8 @@ class Faults:
         return self._is_free(*self._busy)
 
     def _some(self, names: list[str], most: int) -> tuple[str, list[str]]:
-        candidates = [name for name in names if name not in self.left and self._is_free(name, ALL)]
-        chosen = (
-            self._chance.sample(candidates, min(len(candidates), self._chance.randint(1, most))) if most > 0 else []
-        )
+        free = [name for name in names if name not in self.left and self._is_free(name, ALL)]
+        chosen = self._chance.sample(free, min(len(free), self._chance.randint(1, most))) if most > 0 else []
         return _listed(chosen), chosen
 
     def _leaver(self, mesh: str) -> tuple[str, list[str]]:
@@ -189,10 +187,10 @@ class Faults:
         there = [name for name in self._hosts() if group_of(name) in self._topology.meshes[mesh]]
         there = [name for name in there if name not in self.left and name not in founders]
         peers = [name for name in there if name in self._hosts("peer")]
-        candidates = there if len(peers) > 2 else [name for name in there if name not in peers]
-        if not candidates:
+        free = there if len(peers) > 2 else [name for name in there if name not in peers]
+        if not free:
             return "", []
-        leaver = self._chance.choice(candidates)
+        leaver = self._chance.choice(free)
         self.left.add(leaver)
         return leaver, [ALL]
 
