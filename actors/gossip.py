@@ -49,9 +49,9 @@ from smeg.schedule import Schedule, act_until_settled
 
 COUNT_EVERY = 2.0
 """seconds between two reports of the counters."""
-MEASURE_EVERY = 10.0
-"""seconds between two measurements of the round-trip times of all connections. They can be longer for a while, when a
-connection is busy."""
+MEASURE_EVERY = 1.0
+"""seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
+the other actors have to know that before they give up its tunnel. Heartbeats wake this actor often enough."""
 MAX_HOSTS = 1024
 """addresses of other nodes that are remembered for each mesh."""
 BATCHES = 8
@@ -264,7 +264,7 @@ class GossipActor(Actor):
         self.outbox.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
-        if schedule.is_due(self._measure_at):
+        if now >= self._measure_at:
             self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)

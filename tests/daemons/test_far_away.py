@@ -1,8 +1,9 @@
-"""A host that is far away, as in an aircraft: each packet takes 1.5 s there and back, and none is lost."""
+"""Hosts on slow lines: packets take seconds, and none is lost."""
 
 from __future__ import annotations
 
 import os
+import re
 
 import pytest
 
@@ -11,7 +12,9 @@ from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 ONE_WAY = 0.75
-"""seconds."""
+"""seconds, as to an aircraft."""
+QUEUED = 2.5
+"""seconds there and back, through the full queue of a modem."""
 
 
 @pytest.mark.long
@@ -42,3 +45,26 @@ def test_a_far_host_joins_stays_a_peer_and_is_reached_directly() -> None:
         for node in nodes:
             assert node.states(MESH) == dict.fromkeys(("one", "other", "far"), "alive")
             assert node.members(MESH)["far"]["role"] == "peer"
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can read the frames of a link")
+def test_a_line_that_has_just_become_slow_loses_no_ping() -> None:
+    """An upload fills the queue of a modem within seconds."""
+    with make_world() as world:
+        hosts = [world.host(name) for name in ("one", "other", "laptop")]
+        underlay = Underlay(world, hosts, netem=False, slows=True)
+        nodes = one, _, laptop = [Node(host, world.wireguard()) for host in hosts]
+        all_at_once(node.start for node in nodes)
+        form_mesh(nodes, MESH)
+        address = laptop.address(MESH)
+        wait_for("the laptop answers", lambda: one.pings(address), 30)
+
+        underlay.links.by_name[laptop.host.link].delays["queue"] = QUEUED / 2
+        underlay.apply()
+        one.host.run(["ping", "-c3", "-W5", str(laptop.host.address(4))])
+        output = one.host.run(["ping", "-n", "-c10", "-w30", address], timeout=40).stdout
+
+        assert re.findall(r"icmp_seq=(\d+) ttl=", output) == [str(number) for number in range(1, 11)]
+        row = one.members(MESH)["laptop"]
+        assert (row["state"], row["path"]) == ("alive", "direct")

@@ -233,8 +233,10 @@ class Transport:
         return self.act(Schedule(now))
 
     def lines(self) -> dict[bytes, RoundTrip]:
-        """The current round-trip time to each key that has a connection."""
-        return dict((*self._listener.connections.lines(), *self._dialler.lines()))
+        """The current round-trip time to each key that has a connection. Of two connections, the slower one counts:
+        the other may have been idle since the line became slow."""
+        lines = (*self._listener.connections.lines(), *self._dialler.lines())
+        return dict(sorted(lines, key=lambda line: line[1].smoothed))
 
     def counters(self) -> dict[str, int]:
         """Totals of messages, payload bytes, drops by reason and handshakes by verdict, and the current number of
