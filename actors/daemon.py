@@ -47,7 +47,7 @@ from smeg.edges.disk.shares_file import write_shared
 from smeg.edges.disk.store import Store
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.ml_kem_process import MlKemProcess
-from smeg.edges.system.open_files import raise_open_files
+from smeg.edges.system.own_process import raise_open_files
 from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_ready
 from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.wireguard.backends import open_backend

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.edges.serving.dns_server import DnsServer
-from smeg.edges.system.resolved_links import ResolvedLinks
+from smeg.edges.system.resolved import ResolvedLinks
 from smeg.edges.system.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.names.dns_messages import Responder

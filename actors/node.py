@@ -30,7 +30,6 @@ from smeg.local.leaving import COMMAND as LEAVE_COMMAND
 from smeg.local.mesh_rules import COMMANDS as RULES_COMMANDS
 from smeg.local.own_role import TEST
 from smeg.local.profile_commands import COMMANDS as PROFILE_COMMANDS
-from smeg.local.root_key import COMMANDS as ROOT_COMMANDS
 from smeg.local.settings import Keys
 from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
@@ -69,7 +68,6 @@ MESH_COMMANDS = frozenset(
         *PROFILE_COMMANDS,
         *STATIC_COMMANDS,
         *ADMIN_COMMANDS,
-        *ROOT_COMMANDS,
         *RULES_COMMANDS,
     }
 )

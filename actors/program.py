@@ -13,8 +13,7 @@ import click
 from actors.config_file import ConfigFile
 from actors.daemon import run
 from smeg import __version__
-from smeg.edges.system.program import Program
-from smeg.edges.system.standard_streams import plain_errors
+from smeg.edges.system.standard_streams import Program, plain_errors
 from smeg.errors import LocalError, Problem
 from smeg.model.restored import REPLACED
 

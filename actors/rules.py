@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
@@ -48,7 +48,7 @@ class _Mesh:
     id: str
     members: Members = field(default_factory=Members)
     annexes: Mapping[NodeKey, Mapping[str, Annex]] = field(default_factory=dict)
-    evicts: Mapping[NodeKey, Eviction] = field(default_factory=dict)
+    admin_documents: Mapping[NodeKey, AdminDocument] = field(default_factory=dict)
     started: bool = False
     table: Table | None = None
     """None until the interface is ready."""
@@ -96,8 +96,8 @@ class RulesActor(Actor):
                 mesh.annexes = message.annexes
             case m.AuthorityChanged():
                 mesh = self._changed(message.mesh)
-                if mesh.evicts is not message.evicts:
-                    mesh.evicts, mesh.paused_until = message.evicts, 0.0
+                if mesh.admin_documents is not message.admin_documents:
+                    mesh.admin_documents, mesh.paused_until = message.admin_documents, 0.0
             case m.DeviceReady():
                 self._open(self._changed(message.mesh), message.interface, now)
             case m.MeshStarted():
@@ -148,7 +148,7 @@ class RulesActor(Actor):
 
     def _open(self, mesh: _Mesh, interface: str, now: float) -> None:
         mesh.table, mesh.paused_until = self._open_table(interface), 0.0
-        if not mesh.knows_rules or rules_in(newest(mesh.evicts.values())).text is not None:
+        if not mesh.knows_rules or rules_in(newest(mesh.admin_documents.values())).text is not None:
             mesh.table.block_if_missing()
         if self._watch is None and isinstance(mesh.table, RulesTable):
             self._watch = HostWatch()
@@ -157,7 +157,7 @@ class RulesActor(Actor):
 
     def _update(self, mesh: _Mesh, table: Table, now: float) -> None:
         mesh.changed = False
-        setting = newest(mesh.evicts.values()).get(SETTING)
+        setting = newest(mesh.admin_documents.values()).get(SETTING)
         signed = rules_of(setting)
         if setting is None or signed.text is None:
             mesh.state = 0, table.enforce(None, self._gossip_port)
@@ -171,9 +171,9 @@ class RulesActor(Actor):
 
     def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
         """The result is cached, because most changes of members and annexes do not affect it."""
-        evicts = mesh.evicts.values()
-        entities = known_entities(mesh.id, mesh.members, mesh.annexes, evicts, self.runtime.wall())
-        networks = overlay_prefix(mesh.id), network_of(mesh.id, evicts).network, devices(mesh.id)
+        admin_documents = mesh.admin_documents.values()
+        entities = known_entities(mesh.id, mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
+        networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, devices(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks
             mesh.targets = targets(signed.access(entities), self._own, networks)

@@ -36,7 +36,7 @@ from scenarios.simulated.stage import SimulatedStage
 from smeg import __version__
 from smeg.cli.parameters import Whole
 from smeg.cli.sections import Sections
-from smeg.edges.system.program import Program
+from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
 
 

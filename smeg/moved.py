@@ -112,6 +112,34 @@ MODULES = {
 """By folder: the modules in it that were beside it in release 1. `old=new` if the module has another name now."""
 
 RENAMED_MODULES = {
+    "smeg.edges.disk.worked_endpoints": "smeg.edges.disk.mesh_folder",
+    "smeg.local.advertisements": "smeg.local.annexes",
+    "smeg.local.root_key": "smeg.local.admins",
+    "smeg.local.static_clients": "smeg.local.static_client_host",
+    "actors.calendar_queue": "actors.virtual",
+    "actors.held_messages": "actors.outbox",
+    "smeg.edges.system.address_watch": "smeg.edges.system.host_watch",
+    "smeg.edges.system.knocks": "smeg.edges.system.udp_probes",
+    "smeg.edges.system.links": "smeg.edges.system.interfaces",
+    "smeg.edges.system.networkd": "smeg.edges.system.host",
+    "smeg.edges.system.talkers": "smeg.edges.system.traffic_sample",
+    "smeg.liveness.own_beats": "smeg.liveness.beat_schedule",
+    "smeg.edges.system.open_files": "smeg.edges.system.own_process",
+    "smeg.edges.system.program": "smeg.edges.system.standard_streams",
+    "smeg.edges.system.resolved_links": "smeg.edges.system.resolved",
+    "smeg.api.configuration": "smeg.api.read_operations",
+    "smeg.api.pictures": "smeg.api.read_operations",
+    "smeg.api.qr": "smeg.api.write_operations",
+    "smeg.api.rates": "smeg.api.guard",
+    "smeg.cli.manual": "smeg.cli.shells",
+    "smeg.cli.tokens": "smeg.cli.joining",
+    "smeg.cli.tokens_of_mesh": "smeg.cli.inviting",
+    "smeg.edges.wireguard.attributes": "smeg.edges.wireguard.netlink",
+    "smeg.edges.wireguard.generic_netlink": "smeg.edges.wireguard.kernel",
+    "smeg.edges.wireguard.peer_messages": "smeg.edges.wireguard.kernel",
+    "smeg.edges.wireguard.route_socket": "smeg.edges.wireguard.rtnetlink",
+    "smeg.edges.wireguard.rules": "smeg.edges.wireguard.policy_routing",
+    "smeg.routing.speaker": "smeg.routing.member_advertisements",
     "actors.cast": "actors.environment",
     "actors.device_measuring": "actors.device_meter",
     "actors.device_pace": "actors.device_throttle",
@@ -119,6 +147,17 @@ RENAMED_MODULES = {
     "actors.endings": "actors.stop_order",
     "actors.makers": "actors.factory",
     "actors.mesh_group": "actors.factory",
+    "scenarios.playing.chance": "scenarios.playing.checks",
+    "scenarios.real.abilities": "scenarios.real.limits",
+    "scenarios.script.again": "scenarios.script.files",
+    "scenarios.script.invitations": "scenarios.playing.mesh_commands",
+    "scenarios.script.meaning": "scenarios.script.checking",
+    "scenarios.script.nodes": "scenarios.script.reading",
+    "scenarios.searching.drawn_hosts": "scenarios.searching.drawing",
+    "scenarios.searching.process_pool": "scenarios.searching.soaking",
+    "scenarios.simulated.landscape": "scenarios.simulated.internet",
+    "scenarios.simulated.later_version": "scenarios.simulated.gossip",
+    "scenarios.simulated.limits": "scenarios.simulated.stage",
     "scenarios.playing.choosing": "scenarios.playing.host_chooser",
     "scenarios.playing.story": "scenarios.playing.time_series",
     "scenarios.playing.witnesses": "scenarios.playing.observations",
@@ -141,13 +180,13 @@ RENAMED_MODULES = {
     "smeg.edges.gossip.links": "smeg.edges.gossip.dialler",
     "smeg.edges.gossip.own_places": "smeg.edges.gossip.proven_endpoints",
     "smeg.edges.gossip.waiting": "smeg.edges.gossip.socket_poller",
-    "smeg.liveness.accusations": "smeg.liveness.suspicions",
+    "smeg.liveness.accusations": "smeg.liveness.failure_detector",
     "smeg.liveness.accusers": "smeg.liveness.false_death_alarm",
     "smeg.liveness.claims": "smeg.liveness.dissemination",
     "smeg.liveness.own_line": "smeg.liveness.local_health",
     "smeg.liveness.suspicion": "smeg.liveness.flap_damping",
     "smeg.local.card_requests": "smeg.local.profile_commands",
-    "smeg.local.listing": "smeg.local.history_lists",
+    "smeg.local.listing": "smeg.local.admin_duties",
     "smeg.local.neighbours": "smeg.local.directory",
     "smeg.local.parting": "smeg.local.leaving",
     "smeg.local.standing": "smeg.local.membership_alarms",
@@ -162,11 +201,15 @@ RENAMED_MODULES = {
 """Modules that got another name after release 2."""
 
 NAMES = {
+    "smeg.edges.wireguard.routes": "smeg.edges.wireguard.policy_routing",
+    "smeg.edges.wireguard.rtnetlink": "smeg.edges.wireguard.netlink_errors smeg.edges.wireguard.host_backend",
+    "scenarios.reports.run": "scenarios.playing.time_series",
+    "scenarios.simulated.gossip": "actors.beats",
     "scenarios.real.hosts": "scenarios.real.namespaces",
     "scenarios.script.values": "smeg.notation",
     "actors.daemon": "actors.config_file actors.program",
     "actors.device": "actors.device_throttle actors.interface",
-    "actors.gossip": "actors.counted_gossip actors.held_messages actors.own_addresses",
+    "actors.gossip": "actors.outbox actors.own_addresses",
     "actors.node": "actors.mesh_supervision",
     "smeg.answers.dashboard": "smeg.answers.problems",
     "smeg.api.models": "smeg.api.bodies smeg.api.notations",
@@ -174,7 +217,7 @@ NAMES = {
     "smeg.device.relays": "smeg.device.hops",
     "smeg.documents.records": "smeg.documents.removes",
     "smeg.documents.admin_documents": "smeg.documents.removes",
-    "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours",
+    "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours smeg.membership.repair_rounds",
     "smeg.liveness.core": "smeg.liveness.detection",
     "smeg.liveness.failure_detector": "smeg.liveness.beat",
     "smeg.local.core": "smeg.local.contacts smeg.local.leaving smeg.local.progress smeg.local.publishing",
@@ -182,7 +225,13 @@ NAMES = {
 """Modules from which some names have moved, and the modules where these names are now."""
 
 RENAMED = """
-    Site=HostInfo Told=RunData Led=MeshSample Happened=EventSpan place=x_of
+    read_card=read_profile MAX_CARD=MAX_PROFILE
+    OwnStanding=MembershipAlarms Ended=MembershipEnded
+    Rule=RoutingRule Speaker=MemberAdvertisements heft=bridge_cost links=link_costs tie=tie_breaker
+    Site=HostSample Told=RunData Led=MeshSample Happened=EventSpan place=x_of
+    Account=SoakState Bounds=SoakLimits CarriedDevice=HandshakingInterface FailingDisk=MemoryDisk Gate=Firewall
+    Longest=PrefixTable Seen=DaemonView Shrinking=Shrinker mislead=install prove_writable=check_writable
+    story=header_comment
     Accusing=Accusations ChosenEndpoints=MemberEndpoints
     Act=PlannedAct Asked=DaemonParam Asking=Body Became=TranslatedKey Card=NodeProfile
     Cast=ActorEnvironment Choice=RelayChoice Circle=Recipients Company=MemberDirectory Daemon=DaemonFacts
@@ -190,10 +239,10 @@ RENAMED = """
     Edge=WatchedMember Evictions=EvictionChecks FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects Finding=Dialability
     Handshake=PeerStats HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter
     LEAVE_LINGER=LINGER_AFTER_LEAVE Lack=NoKeyReason LastResort=TcpFallback Letter=PathMessage Line=ConnectionTarget
-    Links=LinkEditor Links=LocalNetworks MAX_PRESENTED=MAX_INTRODUCTION_ITEMS MAX_WAYS=MAX_PATHS
+    Links=RouteSocket Links=LocalNetworks MAX_PRESENTED=MAX_INTRODUCTION_ITEMS MAX_WAYS=MAX_PATHS
     MOST_JOINED=MAX_PER_CHANGE MOST_REASONS=MAX_LABEL_VALUES MOST_ROUTES=MAX_PER_CHANGE Measuring=PathMeter
     Neighbours=MemberDirectory Notary=Verifier Offer=ActiveCode Offer=Advertisement Offers=ActiveCodes
-    Offers=Advertisements OffersChanged=AdvertisementsChanged OwnCarrier=OwnRelay OwnOffers=OwnAdvertisements
+    Offers=Advertisements OffersChanged=AdvertisementsChanged OwnCarrier=OwnRelay OwnOffers=OwnAnnexes
     Pair=Detour Papers=Certificates Passports=ForeignMembers PathsLeft=PathsInherited Player=SimulatedHost
     Pool=CertificateStore PresharedKeys=KeyNegotiator Question=KeyRequest Question=PendingRequest RealDeeds=RealActions
     RealTraffic=Traffic Reloading=ConfigUpdater Role=ActorKind STANDING=ROUTE_ALARMS Settings=CliSettings

@@ -33,7 +33,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, node_key, x25519_public
 from smeg.documents.records import OwnRecord, Record, seal_record
-from smeg.documents.removes import Eviction, Leave, Remove, cancellation_key, seal_evict, seal_leave
+from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, cancellation_key, seal_evict, seal_leave
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.membership.admission import Admission
@@ -261,7 +261,7 @@ class MadeMesh:
     def lasting_evict(self, node: Node, admitted: Iterable[Node] = (), closed: bool = False) -> Document:
         """An evict that lasts: a later ordinary evict of the same node does not replace it."""
         evict = eviction_of(self.evict(node, admitted))
-        return seal_lasting(self.id, evict, self.admin, self.admin_seed, evict.admitted, closed)
+        return seal_lasting(self.id, evict, self.admin, self.admin_seed, evict.staying, closed)
 
     def confirm(self, nodes: Iterable[Node], serial: int = 1) -> list[Document]:
         """The signed lists with which an admin confirms that these nodes stay members."""
@@ -400,13 +400,13 @@ def annex_of(document: Document) -> Annex:
     return read_annex(document)
 
 
-def remove_of(document: Document) -> Leave | Eviction:
+def remove_of(document: Document) -> Leave | AdminDocument:
     statement = VERIFIER.read(document.raw)
-    assert isinstance(statement, Leave | Eviction)
+    assert isinstance(statement, Leave | AdminDocument)
     return statement
 
 
-def eviction_of(document: Document) -> Eviction:
+def eviction_of(document: Document) -> NodeEviction:
     statement = remove_of(document)
-    assert isinstance(statement, Eviction)
+    assert isinstance(statement, NodeEviction)
     return statement

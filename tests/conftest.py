@@ -22,7 +22,7 @@ LONGEST = (
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema", "rules_page",
     "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "roles", "names_on_hosts",
-    "killed_commands", "full_disks", "last_resort", "relay_rules", "static_clients", "hooks", "scenarios",
+    "killed_commands", "full_disks", "last_resort", "relay_offload", "static_clients", "hooks", "scenarios",
     "true_verdicts", "report",
 )  # fmt: skip
 """The test files that take longest. They run first, so that no worker is idle at the end. `--quick` leaves them out."""

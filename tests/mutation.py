@@ -31,19 +31,19 @@ ROOT = Path(__file__).parents[1]
 FOLDER = "smeg.membership."
 TESTS = {
     "admission": ("membership/admission",),
-    "roster": ("membership/roster", "membership/quarantine"),
-    "removals": ("membership/roster", "membership/quarantine"),
+    "roster": ("membership/roster", "membership/removals", "membership/quarantine"),
+    "removals": ("membership/roster", "membership/removals", "membership/quarantine"),
     "chain": ("documents/certificates", "documents/documents", "membership/admission"),
-    "replica": ("membership/replica", "membership/annexes"),
+    "replica": ("membership/replica", "membership/removals", "membership/annexes"),
 }
 """The test files that are about each module."""
-ALL = ("membership/admins", "membership/ledger", "membership/intake", "membership/membership")
+ALL = ("membership/admins", "membership/ledger", "membership/intake", "membership/membership", "membership/gossip")
 """Test files that run after those of the module, for every module."""
 TARGET = 85
 """percent of the mutants that the tests should notice."""
 PATIENCE = 120.0
 """seconds after which a mutant that does not end counts as noticed."""
-HYPOTHESIS = ("-p", "_hypothesis_pytestplugin", "--hypothesis-seed=1")
+HYPOTHESIS = ("-p", "_hypothesis_pytestplugin")
 KEPT = ROOT / "build" / "mutation.json"
 
 COMPARED = {

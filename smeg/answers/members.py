@@ -53,7 +53,7 @@ def member_rows(view: MeshView, own: NodeKey, states: Collection[str], now: floa
         return {
             "node": node_id(key),
             "name": member.record.name,
-            **member.record.card.json(),
+            **member.record.profile.json(),
             "address": str(member.address),
             "role": member.role.value,
             "role_reason": _role_reason(view, member, own),

@@ -17,7 +17,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
 from smeg.local.authority import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
@@ -169,9 +169,9 @@ class MeshView:
         return network_of(self.id, self.admin_documents)
 
     @property
-    def admin_documents(self) -> Collection[Eviction]:
+    def admin_documents(self) -> Collection[AdminDocument]:
         """The evictions and the settings that admins have signed."""
-        return self.authority.evicts.values() if self.authority is not None else ()
+        return self.authority.admin_documents.values() if self.authority is not None else ()
 
     def uses_tcp(self, key: NodeKey) -> bool:
         """Whether WireGuard sends packets for a member over the gossip connection."""

@@ -107,9 +107,9 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
     if member is None:
         return []
     problems = []
-    for kind, label in (("alias", member.record.card.alias), ("name", member.record.name)):
+    for kind, label in (("alias", member.record.profile.alias), ("name", member.record.name)):
         holder = min(
-            (key for key, each in view.table.items() if label and each.record.card.alias == label), default=own
+            (key for key, each in view.table.items() if label and each.record.profile.alias == label), default=own
         )
         if holder != own:
             message = (

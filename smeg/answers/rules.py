@@ -16,10 +16,9 @@ from smeg.model.enforced_rules import SETTING, read_body
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, known_entities, with_named_networks
-from smeg.rules.naming import Checked, Remarks, check
 from smeg.rules.reading import INTERNET, MAX_TEXT, PREFIXES, read
 from smeg.rules.services import EVERYTHING, listed, read_service
-from smeg.rules.signed_rules import SignedRules, rules_in
+from smeg.rules.signed_rules import Checked, Remarks, SignedRules, check, rules_in
 from smeg.wire import END_TO_END_SINCE as KNOW_RULES_SINCE
 
 SHOWN_MISTAKES = 10

@@ -15,7 +15,7 @@ from smeg.cli.parameters import Whole, seconds
 from smeg.cli.program import report, report_error
 from smeg.cli.settings import default_socket
 from smeg.config.values import inside
-from smeg.edges.system.program import Program
+from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, SmegError
 from smeg.folders import usual_folders
 

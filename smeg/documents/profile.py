@@ -24,7 +24,7 @@ MAX_TEXTS = 16
 """attributes of one service."""
 MAX_TEXT = 255
 """bytes: the longest string of a TXT record (RFC 1035, 3.3.14)."""
-MAX_CARD = 1536
+MAX_PROFILE = 1536
 """bytes of the whole profile as JSON."""
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
@@ -98,8 +98,8 @@ class NodeProfile:
             raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
         if keys != sorted(set(keys)):
             raise ValueError("the services are not different ones, in order")
-        if len(orjson.dumps(self.fields())) > MAX_CARD:
-            raise ValueError(f"alias, description and services have more than {MAX_CARD} bytes in all")
+        if len(orjson.dumps(self.fields())) > MAX_PROFILE:
+            raise ValueError(f"alias, description and services have more than {MAX_PROFILE} bytes in all")
 
     def with_service(self, service: Service) -> NodeProfile:
         """Add a service. It replaces the one with the same name and protocol."""
@@ -149,7 +149,7 @@ BLANK = NodeProfile()
 """The empty profile. Thousands of records share it."""
 
 
-def read_card(fields: Mapping[str, object]) -> NodeProfile:
+def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return BLANK

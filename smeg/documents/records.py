@@ -16,8 +16,8 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.packing import pack, unpack
 from smeg.documents.presence_reports import presence_report_in
-from smeg.documents.profile import BLANK, NodeProfile, read_card
-from smeg.documents.profile import FIELDS as CARD_FIELDS
+from smeg.documents.profile import BLANK, NodeProfile, read_profile
+from smeg.documents.profile import FIELDS as PROFILE_FIELDS
 from smeg.documents.signing import HASH_BYTES, Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
 from smeg.moved import departed
@@ -68,7 +68,7 @@ class Record:
     the client keeps direct tunnels."""
     floor: int = 0
     """Annexes of this node with a lower counter are void."""
-    card: NodeProfile = BLANK
+    profile: NodeProfile = BLANK
     protocol: int = 1
     """The version of gossip that the node understands: see `wire.VERSION`."""
     client: str = ""
@@ -215,7 +215,7 @@ class OwnRecord:
     collision: int = 0
     via: tuple[NodeKey, ...] = ()
     floor: int = 0
-    card: NodeProfile = BLANK
+    profile: NodeProfile = BLANK
     protocol: int = VERSION
     client: str = ""
     extra: Mapping[str, str] = field(default_factory=dict)
@@ -246,7 +246,7 @@ def seal_record(mesh: str, own: OwnRecord, counter: int, credential: bytes, seed
         fields["namesakes"] = [encode(key) for key in own.earlier_holders]
     if not own.relays:
         fields["relays"] = 0
-    fields.update(own.card.fields())
+    fields.update(own.profile.fields())
     if own.presence_report:
         document = seal(Kind.RECORD, mesh, {**own.extra, **fields, "attendance": encode(own.presence_report)}, seed)
         if len(document.raw) <= MAX_RECORD:
@@ -275,7 +275,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         _endpoints(fields, "wireguard"),
         fields.node_keys("via", MAX_VIA),
         fields.integer("floor", 0, MAX_COUNTER, 0),
-        _card(fields),
+        _profile(fields),
         fields.integer("protocol", 1, MAX_VERSION, 1),
         intern(fields.text("client", MAX_REASON, "")),
         fields.node_keys("namesakes", MAX_NAMESAKES),
@@ -288,9 +288,9 @@ def _keepalive(fields: Fields) -> int:
     return fields.integer("keepalive", 0, 65535, 0)
 
 
-def _card(fields: Fields) -> NodeProfile:
+def _profile(fields: Fields) -> NodeProfile:
     try:
-        return read_card(fields.some(CARD_FIELDS))
+        return read_profile(fields.some(PROFILE_FIELDS))
     except ValueError as error:
         raise RemoteError("malformed", f"the record cannot be read: {error}") from error
 

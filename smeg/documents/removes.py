@@ -108,10 +108,6 @@ class Revocation(AdminDocument):
     closed: bool
     """Whether all other users of the invitation are out. Release 1 ignores this."""
 
-    @property
-    def admitted(self) -> frozenset[bytes]:
-        return self.staying
-
     def expected_key(self, signer: bytes) -> NodeKey:
         return self.node if self.subject == self.node else lasting_key(self.subject, self.invite, signer)
 
@@ -181,9 +177,6 @@ class Confirmation(AdminDocument):
 class HistoryList(AdminDocument):
     entries: frozenset[bytes]
     """Ids of entries of the history, 8 bytes each."""
-
-
-Eviction = AdminDocument
 
 
 def key_prefixes(nodes: Iterable[NodeKey]) -> frozenset[bytes]:

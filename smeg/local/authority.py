@@ -227,7 +227,7 @@ def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]
     text = spelt(text)
     id_matches = ids_beginning(text)
     by_id = [member for key, member in members.items() if id_matches(key)]
-    found = [member for member in members.values() if text in (member.record.name, member.record.card.alias)]
+    found = [member for member in members.values() if text in (member.record.name, member.record.profile.alias)]
     found += [member for member in by_id if len(text) == NODE_ID and member not in found]
     found = found or by_id
     if not found:

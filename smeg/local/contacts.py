@@ -62,7 +62,7 @@ class StoredContacts:
         if not schedule.is_due(self._refresh_at):
             return []
         now = schedule.now
-        if not active or self._saving.is_pending(Purpose.CARD):
+        if not active or self._saving.is_pending(Purpose.PROFILE):
             self._refresh_at = now + CONTACTS_AFTER
             return []
         self._refresh_at, self._refreshed_at = None, now

@@ -117,7 +117,7 @@ class Publishing:
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
         stored, settings = self._saving.stored, self.settings
-        wanted = settings.own_record(certified.role, self._saving.port, stored.card)
+        wanted = settings.own_record(certified.role, self._saving.port, stored.profile)
         self._writer = OwnRecordWriter(self._mesh, self._identity, wanted, certified, settings.provisional)
         return self._writer
 
@@ -180,11 +180,11 @@ class Publishing:
             wanted = self.settings.own_record(self._writer.certified.role, self._saving.port)
             self._writer.set_identity(wanted, self.settings.provisional)
 
-    def write_card(self, card: NodeProfile, now: float) -> Document:
+    def write_profile(self, profile: NodeProfile, now: float) -> Document:
         """Write a record with this profile, to be published at once. Raises `LocalError` if it does not fit."""
-        self.writer.set_card(card)
+        self.writer.set_profile(profile)
         document = self.writer.revise()
-        assert document is not None, "the card has changed"
+        assert document is not None, "the profile has changed"
         self._republish_at = now + REPUBLISH_AFTER
         return document
 

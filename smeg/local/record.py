@@ -34,7 +34,7 @@ def contents_of(record: Record) -> OwnRecord:
         record.collision,
         record.via,
         record.floor,
-        record.card,
+        record.profile,
         record.protocol,
         record.client,
         earlier_holders=record.earlier_holders,
@@ -185,9 +185,9 @@ class OwnRecordWriter:
     def set_presence_report(self, report: bytes) -> None:
         self._wanted = replace(self._wanted, presence_report=report)
 
-    def set_card(self, card: NodeProfile) -> None:
-        """Put this card into the next record. Raises `LocalError` if it does not fit."""
-        wanted = replace(self._wanted, card=card)
+    def set_profile(self, profile: NodeProfile) -> None:
+        """Put this profile into the next record. Raises `LocalError` if it does not fit."""
+        wanted = replace(self._wanted, profile=profile)
         certified = self.certified
         document = seal_record(self._mesh, wanted, MAX_COUNTER, certified.credential, self._identity, certified.node)
         if len(document.raw) > MAX_RECORD:
@@ -195,9 +195,9 @@ class OwnRecordWriter:
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
         self._wanted = wanted
 
-    def revert_card(self, card: NodeProfile) -> None:
-        """The newest record could not be saved. The next one has this earlier card again."""
-        self._wanted = replace(self._wanted, card=card)
+    def revert_profile(self, profile: NodeProfile) -> None:
+        """The newest record could not be saved. The next one has this earlier profile again."""
+        self._wanted = replace(self._wanted, profile=profile)
         self._written = None
 
     def leave(self, wall: int) -> Document:

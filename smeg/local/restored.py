@@ -86,12 +86,12 @@ class Restored:
                 record = self._record
             resigned = resigned_far_ahead(record, self._context.keys.identity, self._context.random)
             writer.resume(read_record(resigned))
-            writer.set_card(record.card)
+            writer.set_profile(record.profile)
             if EVICTED in self._annexes:
                 annexes.set(EVICTED, self._annexes[EVICTED].body)
             stored = replace(
                 stored,
-                card=record.card,
+                profile=record.profile,
                 statics=read_body(self._annexes[STATIC].body) if STATIC in self._annexes else stored.statics,
                 restored=max(stored.restored, self._last_restored_at() + 1),
                 stale=False,

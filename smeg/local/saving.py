@@ -19,7 +19,7 @@ from smeg.schedule import Schedule
 SAVE_AGAIN = 5.0
 """seconds after which a save is repeated if the store has not answered, or has failed to write something that must not
 be lost."""
-ROLLED_BACK = "card", "admission", "wireguard", "interface", "planned", "former", "root_seed", "statics"
+ROLLED_BACK = "profile", "admission", "wireguard", "interface", "planned", "former", "root_seed", "statics"
 """The fields of `StoredMesh` that get their earlier values back if a change cannot be written."""
 
 OnSaved = Callable[[float], list[Message]]
@@ -35,7 +35,7 @@ class Purpose(Enum):
     RECORD = auto()
     ANNEXES = auto()
     CONTACTS = auto()
-    CARD = auto()
+    PROFILE = auto()
     STATIC_CLIENTS = auto()
     RESTORED = auto()
     """The state that other members still knew after this node was restored from a backup."""

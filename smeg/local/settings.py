@@ -65,7 +65,7 @@ class MeshSettings:
         """The rights that a joiner asks for, out of those that an invitation offers."""
         return replace(offered, role=Role.CLIENT) if self.role in CLIENTS else offered
 
-    def own_record(self, role: Role, port: int, card: NodeProfile = BLANK) -> OwnRecord:
+    def own_record(self, role: Role, port: int, profile: NodeProfile = BLANK) -> OwnRecord:
         """The contents of this node's record if its certificate allows `role` and WireGuard listens on `port`."""
         why = self._why_client() if role is not Role.CLIENT or self.role == RoleSetting.METERED else ""
         # A node that was found to be a client goes on listening, because others may be able to dial it again some day.
@@ -75,7 +75,7 @@ class MeshSettings:
         own = (Endpoint(endpoint.host, port) for endpoint in self.gossip)
         wireguard = tuple(dict.fromkeys((*outer[1:], *own)))[:MAX_ENDPOINTS] if listens else ()
         keepalive = self.keepalive if why or role is Role.CLIENT else 0
-        return OwnRecord(self.name, gossip, wireguard, keepalive, card=card, client=why, relays=self.relays)
+        return OwnRecord(self.name, gossip, wireguard, keepalive, profile=profile, client=why, relays=self.relays)
 
     def _forwarded_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints at which a NAT forwards packets to this host, for gossip and for WireGuard."""

@@ -43,7 +43,7 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
 
 def _names_of(member: Member) -> tuple[str, ...]:
     """The names that a user has given a member. Its id is not among them."""
-    alias = member.record.card.alias
+    alias = member.record.profile.alias
     return (member.record.name, alias) if alias else (member.record.name,)
 
 

@@ -47,10 +47,6 @@ class AuthorityChanged:
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
 
-    @property
-    def evicts(self) -> Mapping[NodeKey, AdminDocument]:
-        return self.admin_documents
-
 
 @dataclass(frozen=True, slots=True)
 class AnnexesChanged:

@@ -20,7 +20,7 @@ from itertools import count
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest
 from smeg.model.members import Members
 from smeg.prefixes import prefix
@@ -52,9 +52,9 @@ class MeshNetwork:
     """Whether all members have an address there, even if nobody shares a network or uses an exit."""
 
 
-def network_of(mesh: str, evicts: Iterable[Eviction] = ()) -> MeshNetwork:
-    """The IPv4 network of a mesh. `evicts` contain the settings that admins have signed."""
-    chosen = newest(evicts).get(SETTING)
+def network_of(mesh: str, admin_documents: Iterable[AdminDocument] = ()) -> MeshNetwork:
+    """The IPv4 network of a mesh. It is a setting among the `admin_documents`."""
+    chosen = newest(admin_documents).get(SETTING)
     if chosen is not None:
         with suppress(ValueError):
             return MeshNetwork(read_range(chosen.value.decode()), for_all=True)

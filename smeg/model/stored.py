@@ -38,7 +38,7 @@ class StoredMesh:
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[StaticClient, ...] = ()
     """Static clients that this node vouches for."""
-    card: NodeProfile = BLANK
+    profile: NodeProfile = BLANK
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None
     """The key that replaces `wireguard` once an admin has signed for it."""

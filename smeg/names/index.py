@@ -87,8 +87,8 @@ class MeshNames:
     def canonical(self, key: NodeKey) -> str:
         """The best label that leads only to this member."""
         record = self.members[key].record
-        if record.card.alias and self.called(record.card.alias) == (key,):
-            return record.card.alias
+        if record.profile.alias and self.called(record.profile.alias) == (key,):
+            return record.profile.alias
         first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
         return record.name if first and self.called(record.name) == (key,) else node_id(key)
 
@@ -115,7 +115,7 @@ class MeshNames:
         return (name,) if alone else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:
-        return self.members[key].record.card.services
+        return self.members[key].record.profile.services
 
     def labels(self) -> Iterator[str]:
         """All labels that lead to a member."""
@@ -146,10 +146,10 @@ class MeshNames:
     def _entries(self, member: Member) -> Iterator[tuple[dict[Any, set[NodeKey]], Any]]:
         """The tables that contain a member, except `_ids`, and its key in each of them."""
         record = member.record
-        if record.card.alias:
-            yield self._aliases, record.card.alias
+        if record.profile.alias:
+            yield self._aliases, record.profile.alias
         # The name in another node's record can be any text.
         if LABEL.fullmatch(record.name):
             yield self._names, record.name
-        for service in record.card.services:
+        for service in record.profile.services:
             yield self._services, service.name_and_protocol

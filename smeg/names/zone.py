@@ -152,9 +152,9 @@ class Zone:
                 mesh = self._mesh(mesh_id)
                 mesh.annexes = annexes
                 changed = mesh.read_annexes(self._wall())
-            case m.AuthorityChanged(mesh_id, evicts=evicts):
+            case m.AuthorityChanged(mesh_id, admin_documents=admin_documents):
                 mesh = self._mesh(mesh_id)
-                mesh.ipv4.mesh = network_of(mesh_id, evicts.values())
+                mesh.ipv4.mesh = network_of(mesh_id, admin_documents.values())
                 changed = mesh.read_annexes(self._wall())
             case m.LivenessChanged(mesh_id, pruned=pruned):
                 changed = self._mesh(mesh_id).index.prune(pruned)
@@ -302,7 +302,7 @@ class Zone:
         if not keys:
             return None
         members = [mesh.index.members[key] for key in keys]
-        descriptions = [text.encode() for member in members if (text := member.record.card.description)]
+        descriptions = [text.encode() for member in members if (text := member.record.profile.description)]
         records: dict[str, tuple[Data, ...]] = {"AAAA": tuple(member.address for member in members)}
         if found := tuple(address for key in keys for address in mesh.ipv4.of(key)):
             records["A"] = found

@@ -95,7 +95,7 @@ class RoutingTable:
                     routed.knows_old_advertisements = True
                     self._keep_old_distances(message.annexes.get(self._own, {}), now)
             case m.AuthorityChanged(mesh):
-                self._touch(mesh).ipv4_network = network_of(mesh, message.evicts.values())
+                self._touch(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
             case m.Admitted():
                 self._touch(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():

@@ -11,7 +11,7 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest
 from smeg.model import ipv4
 from smeg.model.load_sharing import DEFAULT
@@ -71,13 +71,12 @@ def known_entities(
     mesh: str,
     members: Members,
     annexes: Mapping[NodeKey, Mapping[str, Annex]],
-    evicts: Collection[Eviction],
+    admin_documents: Collection[AdminDocument],
     wall: int,
 ) -> tuple[Entity, ...]:
-    """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes. `evicts` contain the
-    settings that admins have signed."""
-    tags = tags_of_members(members, newest(evicts))
-    whole, numbers = ipv4.network_of(mesh, evicts).network, ipv4.numbers(members, annexes)
+    """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
+    tags = tags_of_members(members, newest(admin_documents))
+    whole, numbers = ipv4.network_of(mesh, admin_documents).network, ipv4.numbers(members, annexes)
     found = [
         Entity(
             Kind.MEMBER,
@@ -85,7 +84,7 @@ def known_entities(
             member.record.name,
             (*_addresses(mesh, member, wall), *_ipv4(whole, numbers.get(key, 0))),
             frozenset((key,)),
-            member.record.card.alias,
+            member.record.profile.alias,
             tags.get(key, frozenset()),
         )
         for key, member in members.items()

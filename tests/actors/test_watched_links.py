@@ -45,6 +45,7 @@ import random, sys, time
 import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.routers import Limits
+from smeg.schedule import Schedule
 from smeg.edges.gossip.transport import Transport
 from smeg.documents.keys import Secret
 
@@ -56,7 +57,7 @@ if int(calls):
 while True:
     transport.pending() or zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 50)
     transport.receive(time.monotonic())
-    transport.tick(time.monotonic())
+    transport.act(Schedule(time.monotonic()))
 """
 
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import SIGNATURE_BYTES, NodeKey, sign
-from smeg.documents.profile import MAX_CARD, NodeProfile, Service
+from smeg.documents.profile import MAX_PROFILE, NodeProfile, Service
 from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_RECORD, MAX_VIA, OwnRecord, read_record, seal_record
 from smeg.documents.removes import read_remove, seal_evict
 from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read, seal, signed_part
@@ -187,9 +187,9 @@ def test_a_client_that_says_as_much_as_it_may_has_a_record_that_fits() -> None:
     via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(MAX_VIA))
     texts = (f"a={'x' * 253}",) * 4
     services = (Service("a" * 15, 65535, text=texts), Service("b" * 15, 65535, text=(f"a={'x' * 36}",)))
-    card = NodeProfile("a" * 63, "d" * 256, services)
-    assert MAX_CARD - 48 < len(orjson.dumps(card.fields())) <= MAX_CARD
-    own = OwnRecord("n" * 63, keepalive=65535, collision=255, via=via, floor=MAX_COUNTER, card=card)
+    profile = NodeProfile("a" * 63, "d" * 256, services)
+    assert MAX_PROFILE - 48 < len(orjson.dumps(profile.fields())) <= MAX_PROFILE
+    own = OwnRecord("n" * 63, keepalive=65535, collision=255, via=via, floor=MAX_COUNTER, profile=profile)
     assert len(GUEST.record(MAX_COUNTER, own).raw) <= MAX_RECORD
 
 

@@ -4,7 +4,7 @@ import resource
 
 import pytest
 
-from smeg.edges.system.open_files import WANTED, raise_open_files
+from smeg.edges.system.own_process import WANTED, raise_open_files
 
 
 @pytest.fixture

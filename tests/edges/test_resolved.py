@@ -11,8 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.system.resolved import is_asked
-from smeg.edges.system.resolved_links import CHECK_EVERY, TIMEOUT, ResolvedLinks
+from smeg.edges.system.resolved import CHECK_EVERY, TIMEOUT, ResolvedLinks, is_asked
 from smeg.errors import Problem
 from tests.nodes import wait_for
 

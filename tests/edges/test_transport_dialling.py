@@ -28,6 +28,7 @@ from smeg.edges.gossip.events import (
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.targets import RETRIED_WITHIN
 from smeg.errors import LocalError
+from smeg.schedule import Schedule
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
 
 
@@ -82,7 +83,7 @@ def test_attempts_are_spread_ever_further_apart_with_jitter(outside: Outside) ->
         assert (client.events, client.deadline) == ([ConnectFailed(bytes(32), gone, Reason.REFUSED)], again)
         client.events.clear()
         now = again
-        client.transport.tick(now)
+        client.transport.act(Schedule(now))
 
     for number, wait in enumerate(waits, start=1):
         most = min(2.0, 0.1 * 2**number)
@@ -95,6 +96,7 @@ import random, sys, time
 import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.routers import Limits
+from smeg.schedule import Schedule
 from smeg.edges.gossip.transport import Transport
 from smeg.documents.keys import Secret
 
@@ -105,7 +107,7 @@ said = {}
 while len(said) < len(sys.argv[1:]):
     zmq.zmq_poll([(transport.descriptor(), zmq.POLLIN)], 10)
     # Who refuses is dialled again, and refuses again, while another is waited for.
-    for event in [*transport.receive(time.monotonic()).events, *transport.tick(time.monotonic())]:
+    for event in [*transport.receive(time.monotonic()).events, *transport.act(Schedule(time.monotonic()))]:
         said.setdefault(event.endpoint.host, event.reason)
 for host, reason in said.items():
     print(host, reason)

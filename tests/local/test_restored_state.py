@@ -32,9 +32,9 @@ STORED = create_mesh(MESH, IDENTITY, CURVE, WIREGUARD, "smeg-home", 51820, lambd
 READY = m.DeviceReady(STORED.id, "smeg-home", "dry-run", 51820)
 
 
-def record(counter: int, card: NodeProfile) -> bytes:
+def record(counter: int, profile: NodeProfile) -> bytes:
     """A record as this node writes it, on the day of the backup or later."""
-    said = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), card=card)
+    said = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), profile=profile)
     credential = VERIFIER.read(STORED.admission[-1]).document.hash  # type: ignore[union-attr]
     return seal_record(STORED.id, said, counter, credential, IDENTITY, NODE).raw
 
@@ -86,7 +86,7 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
     on_disk: int, elsewhere: int, heard_before_the_device_is_ready: bool
 ) -> None:
     stored = replace(
-        STORED, documents=(*STORED.admission, record(on_disk, NodeProfile("backup"))), card=NodeProfile("backup")
+        STORED, documents=(*STORED.admission, record(on_disk, NodeProfile("backup"))), profile=NodeProfile("backup")
     )
     node = Played(stored)
     heard = known(record(elsewhere, NodeProfile("later")))
@@ -95,7 +95,7 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
         for now in (at + 0.1, at + 0.2, at + 40.0, at + 40.1):
             node.hear(m.Tick(), now)
     newest = max(node.said, key=lambda each: each.order)
-    assert newest.card.alias == "backup"
+    assert newest.profile.alias == "backup"
     if elsewhere >= on_disk:
         assert newest.counter > elsewhere
 
@@ -103,7 +103,9 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
 @pytest.mark.parametrize("others_answer", [True, False])
 def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_answer: bool) -> None:
     before, phone = record(3, NodeProfile("backup")), StaticClient("phone", bytes(range(32)), WALL + 1000)
-    stored = replace(STORED, documents=(*STORED.admission, before), card=NodeProfile("backup"), restored=5, stale=True)
+    stored = replace(
+        STORED, documents=(*STORED.admission, before), profile=NodeProfile("backup"), restored=5, stale=True
+    )
     stored = replace(stored, contacts=(Contact(bytes(range(32)), HERE),))
     node = Played(stored)
     node.hear(READY, 0.0)
@@ -116,7 +118,7 @@ def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_
         node.hear(m.Tick(), now)
     newest = max(node.said, key=lambda each: each.order)
     assert newest.counter > 7
-    assert newest.card.alias == node.kept.card.alias == ("later" if others_answer else "backup")
+    assert newest.profile.alias == node.kept.profile.alias == ("later" if others_answer else "backup")
     assert node.kept.statics == ((phone,) if others_answer else ())
     assert not node.kept.stale
 

@@ -25,7 +25,9 @@ FULL = Problem("store-failed", "the disk is full")
 
 def test_a_change_that_cannot_be_written_is_undone_and_others_stay() -> None:
     saving = Saving(STORED)
-    saving.save_files(Purpose.CARD, replace(saving.stored, card=NodeProfile(alias="desk")), 0.0, reply=m.Reply(7, {}))
+    saving.save_files(
+        Purpose.PROFILE, replace(saving.stored, profile=NodeProfile(alias="desk")), 0.0, reply=m.Reply(7, {})
+    )
     saving.save_files(Purpose.STATIC_CLIENTS, replace(saving.stored, statics=(PHONE,)), 0.0)
     assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
     assert saving.stored == replace(STORED, statics=(PHONE,))
@@ -48,7 +50,7 @@ def test_a_request_that_waits_behind_a_failed_save_has_it_repeated_at_once() -> 
     saving = Saving(STORED)
     saving.reply_after_annexes(m.Reply(7, {}), 0.0)
     asked = saving.save_annexes((b"annex",), 0.0)
-    saving.save_files(Purpose.CARD, replace(saving.stored, card=NodeProfile(alias="desk")), 0.0)
+    saving.save_files(Purpose.PROFILE, replace(saving.stored, profile=NodeProfile(alias="desk")), 0.0)
     (refusal,) = saving.failed(1, FULL, 0.0)
     assert (refusal.ticket, refusal.problem.code) == (7, FULL.code)
     saving.saved(2, 0.0)

@@ -31,6 +31,7 @@ from smeg.liveness.refresh import read
 from smeg.messages import Channel
 from smeg.model.members import Ranks
 from smeg.model.rings import Rings
+from smeg.schedule import Schedule
 from smeg.wire import Word, pack, unpack
 
 EPOCH_EVERY = 5.0
@@ -141,7 +142,7 @@ class Neighbours:
                 self._beats[sender] = Beat.unpack(inbound.payload)
             elif inbound.payload[:1] == Word.REFRESH.value:
                 self._epoch = max(self._epoch, read(unpack(inbound.payload)[1])[0])
-        line.tick(now)
+        line.act(Schedule(now))
 
     def _send(self, own: NodeKey, to: NodeKey, channel: Channel, payload: bytes) -> None:
         self._lines[own].send(self._daemons[to].curve, self._mesh, channel.value, payload)

@@ -16,8 +16,8 @@ import orjson
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.edges.wireguard.rules_filter import RulesFilter, changing, open_filter, replacing, rules_filter
-from smeg.rules.enforcement import targets
+from smeg.edges.wireguard.rules_table import RulesFilter, changing, open_filter, replacing, rules_filter
+from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.rules.signed_rules import SignedRules
 from tests.measuring.processes import speed

@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate
@@ -18,7 +17,6 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.profile import BLANK
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.local.static_clients import OwnDevices
 from smeg.membership.device_names import find_device
 from smeg.model.device_evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
 from smeg.model.members import Members
@@ -141,40 +139,6 @@ def test_a_member_goes_before_a_device_of_its_name() -> None:
     name = everybody[one].record.name
     if name == "one":
         assert find_device(devices, everybody, "phone.one") is not None
-
-
-# Effects on the node's own devices.
-
-
-def test_its_own_devices_are_forgotten_once_and_others_stay() -> None:
-    everybody = members([("one", BLANK), ("two", BLANK)])
-    one, two = everybody
-    own = OwnDevices(HOME.id, lambda: WALL)
-    clients = (PHONE, LAPTOP)
-    assert own.left(clients) == clients
-    own.update(m.MembersChanged(HOME.id, 1, everybody))
-    gone = annexes({one: {STATIC: body(clients)}, two: {LABEL: signed_by(HOME, frozenset({PHONE.wireguard}))}})
-    own.update(m.AnnexesChanged(HOME.id, 1, gone))
-    assert own.left(clients) == (LAPTOP,)
-    assert own.left((LAPTOP,)) == (LAPTOP,)
-    assert own.find("phone") is None
-    assert own.find("laptop") == LAPTOP
-
-
-def test_evictions_of_devices_that_no_peer_has_make_room_for_new_ones() -> None:
-    everybody = members([("one", BLANK)])
-    (one,) = everybody
-    own = OwnDevices(HOME.id, lambda: WALL)
-    own.update(m.MembersChanged(HOME.id, 1, everybody))
-    many = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range(1, MAX_EVICTED + 1)]
-    before = frozenset(client.wireguard for client in many)
-    own.update(m.AnnexesChanged(HOME.id, 1, annexes({one: {STATIC: body(many[:3])}})))
-    assert own.evicting(NOBODY, PHONE) == {PHONE.wireguard}
-    assert own.evicting(before, PHONE) == {PHONE.wireguard, *(client.wireguard for client in many[:3])}
-    own.update(m.AnnexesChanged(HOME.id, 2, annexes({one: {STATIC: body(many)}})))
-    with pytest.raises(LocalError) as caught:
-        own.evicting(before, PHONE)
-    assert caught.value.problem.code == "too-many-evicted"
 
 
 # Whole daemons, in virtual time.

@@ -15,7 +15,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.daemon import read_config
-from smeg.edges.system.hook_run import KEPT, HookRun, check_trusted
+from smeg.edges.system.command_sequence import KEPT
+from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
 from smeg.model.hooks import Command, Hook, HookPolicy, Hooks, command
 from tests.builders import QUICK

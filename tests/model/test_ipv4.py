@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.annexes import read_annex, seal_annex
 from smeg.documents.keys import Secret, node_key
-from smeg.documents.removes import Eviction
+from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import seal_setting
 from smeg.model import ipv4
 from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
@@ -43,9 +43,9 @@ def test_a_member_keeps_its_number_unless_another_has_it(key: bytes, taken: set[
     assert ipv4.choose(key, first, {*taken, first}) not in {*taken, first}
 
 
-def signed(value: str) -> list[Eviction]:
+def signed(value: str) -> list[AdminDocument]:
     documents = seal_setting(HOME.id, ipv4.SETTING, 1, value.encode(), HOME.admin, HOME.admin_seed, WALL)
-    return [evict for document in documents if isinstance(evict := VERIFIER.read(document.raw), Eviction)]
+    return [part for document in documents if isinstance(part := VERIFIER.read(document.raw), AdminDocument)]
 
 
 @QUICK

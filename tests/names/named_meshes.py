@@ -1,4 +1,4 @@
-"""Meshes for the tests of names: members with a name and a card, and a zone that has heard of them."""
+"""Meshes for the tests of names: members with a name and a profile, and a zone that has heard of them."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ HOME = MadeMesh("home of names")
 
 
 @cache
-def member(mesh: str, number: int, name: str, card: NodeProfile = BLANK) -> Member:
+def member(mesh: str, number: int, name: str, profile: NodeProfile = BLANK) -> Member:
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")
     desk = Desk(made.id)
-    desk.take([*node.certificates, node.record(1, OwnRecord(name, card=card)).raw])
+    desk.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
     return desk.members[node.key]
 
 
 def members(named: Iterable[tuple[str, NodeProfile]], mesh: str = HOME.label) -> Members:
-    """One member for each name and card, in the given order and not in the order of keys."""
-    found = (member(mesh, number, name, card) for number, (name, card) in enumerate(named))
+    """One member for each name and profile, in the given order and not in the order of keys."""
+    found = (member(mesh, number, name, profile) for number, (name, profile) in enumerate(named))
     return Members.of({each.key: each for each in found})
 
 

@@ -160,7 +160,7 @@ def test_a_service_comes_with_the_address_of_its_node() -> None:
 
 
 def test_the_name_of_an_address_is_its_alias() -> None:
-    one = next(each for each in EVERYBODY.values() if each.record.card.alias == "db")
+    one = next(each for each in EVERYBODY.values() if each.record.profile.alias == "db")
     response = ask(question(".".join(reverse_name(one.address)), "PTR"))
     assert response.answer[0][0].target.to_text() == "db.home.smeg."
 

@@ -27,10 +27,10 @@ advertised = st.lists(st.sampled_from([WEB, Service("http", 81, "udp"), Service(
 
 @st.composite
 def cards(draw: st.DrawFn) -> NodeProfile:
-    card = NodeProfile(draw(st.sampled_from(["", "", "a", "b", "d"])), draw(st.sampled_from(["", "what it is"])))
+    profile = NodeProfile(draw(st.sampled_from(["", "", "a", "b", "d"])), draw(st.sampled_from(["", "what it is"])))
     for service in draw(advertised):
-        card = card.with_service(service)
-    return card
+        profile = profile.with_service(service)
+    return profile
 
 
 known = st.lists(st.tuples(few, cards()), min_size=1, max_size=6).map(members)
@@ -53,7 +53,7 @@ def meant(everybody: Members, dead: frozenset[NodeKey], label: str) -> list[IPv6
     """The addresses that a label should lead to, by a second implementation of the rules."""
     if own := [one for one in everybody.values() if id_of(one) == label]:
         return [own[0].address]
-    if claimed := [one for one in everybody.values() if one.record.card.alias == label]:
+    if claimed := [one for one in everybody.values() if one.record.profile.alias == label]:
         return [claimed[0].address]
     named = [one for one in everybody.values() if one.record.name == label and label in ("a", "b", "c", "ns")]
     return [one.address for one in named if one.key not in dead] or [one.address for one in named]
@@ -130,7 +130,7 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
         return [
             one
             for one in everybody.values()
-            if any(each.name_and_protocol == place for each in one.record.card.services)
+            if any(each.name_and_protocol == place for each in one.record.profile.services)
         ]
 
     for name, protocol in (("http", "tcp"), ("http", "udp"), ("ssh", "tcp")):
@@ -144,7 +144,7 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
             assert isinstance(server, Server)
             assert addresses(zone, ".".join(server.target)) == [found.additional[server.target]]
     for one in everybody.values():
-        for service in one.record.card.services:
+        for service in one.record.profile.services:
             found = zone.find(labels(f"_{service.name}._{service.protocol}.{id_of(one)}.home.smeg"))
             assert found is not None
             assert [each.port for each in found.records["SRV"] if isinstance(each, Server)] == [service.port]

@@ -15,7 +15,7 @@ import orjson
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, node_key, x25519_public
-from smeg.documents.profile import NodeProfile, read_card
+from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
@@ -57,7 +57,7 @@ class Description:
     """The public keys of the key files, by stem. `wireguard` is always there."""
     admission: tuple[bytes, ...]
     contacts: tuple[Contact, ...]
-    card: NodeProfile
+    profile: NodeProfile
     statics: tuple[StaticClient, ...] = ()
     overlap: int = 0
     """The overlap of the planned key, as in `PlannedKey`."""
@@ -100,8 +100,8 @@ def encode(mesh: StoredMesh) -> bytes:
         "admission": [base64(document) for document in mesh.admission],
         "contacts": [_contact_fields(contact) for contact in mesh.contacts],
     }
-    if card := mesh.card.fields():
-        body["card"] = card
+    if profile := mesh.profile.fields():
+        body["card"] = profile
     if mesh.statics:
         body["statics"] = [client.fields() for client in mesh.statics]
     if (planned := mesh.planned) is not None:
@@ -163,7 +163,7 @@ def parse(data: bytes, mesh: str) -> Description:
         {stem: _octets(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
         tuple(_octets(document) for document in admission),
         tuple(_contact(contact) for contact in contacts),
-        _card(rest.get("card", {})),
+        _profile(rest.get("card", {})),
         read_clients(rest.get("statics", [])),
         overlap,
         former,
@@ -213,10 +213,10 @@ def _is_port(value: object) -> bool:
     return type(value) is int and 0 <= value <= 65535
 
 
-def _card(value: object) -> NodeProfile:
+def _profile(value: object) -> NodeProfile:
     if not isinstance(value, dict):
-        raise ValueError("mesh.json has a card that cannot be")
-    return read_card(value)
+        raise ValueError("mesh.json has a profile that cannot be")
+    return read_profile(value)
 
 
 def _contact_fields(contact: Contact) -> dict[str, object]:

@@ -76,7 +76,7 @@ class MeshFolder:
             _read_key(self.path / "root.key", problems),
             _read_key(self.path / "admin.key", problems),
             statics=described.statics,
-            card=described.card,
+            profile=described.profile,
             planned=described.planned_key(self._read_temporary_key("planned", described.keys)),
             former=described.former_key(self._read_temporary_key("former", described.keys)),
             worked=self._read_endpoints(),

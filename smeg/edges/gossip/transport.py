@@ -228,10 +228,6 @@ class Transport:
             self._mark_touched()
         return self._take_events()
 
-    def tick(self, now: float) -> tuple[Event, ...]:
-        """`act`, for an owner that calls it at regular intervals."""
-        return self.act(Schedule(now))
-
     def lines(self) -> dict[bytes, RoundTrip]:
         """The current round-trip time to each key that has a connection. Of two connections, the slower one counts:
         the other may have been idle since the line became slow."""

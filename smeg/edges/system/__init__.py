@@ -8,8 +8,8 @@
 | smegmesh's own tables of nftables | `filter_table`, `address_guard` |
 | the firewalls of other programs | `packet_filters` reads, `filter_keeper` and `firewalld` open, `firewalls` advises |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |
-| the names of members | `hosts_file`, `resolved`, `resolved_links`, `short_names` |
+| the names of members | `hosts_file`, `resolved`, `short_names` |
 | other programs | `commands` waits for one, `command_sequence` does not; `hook_run`, `other_process` |
-| smeg-node as a process | `service`, `service_notice`, `program`, `standard_streams`, `open_files`, `own_process` |
+| smeg-node as a process | `service`, `service_notice`, `standard_streams`, `own_process` |
 | the facts for `smeg-cli doctor` | `host` |
 """

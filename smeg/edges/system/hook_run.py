@@ -7,11 +7,9 @@ import stat
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from smeg.edges.system.command_sequence import KEPT, PATH, CommandSequence
+from smeg.edges.system.command_sequence import PATH, CommandSequence
 from smeg.errors import LocalError, Problem
 from smeg.model.hooks import Command, Hook
-
-__all__ = ["KEPT", "HookRun", "check_trusted"]
 
 
 class HookRun(CommandSequence):

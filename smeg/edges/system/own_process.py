@@ -1,11 +1,16 @@
-"""The resource usage of this process."""
+"""The resource usage of this process, and its limit of open files. Each connection needs a file, and libzmq aborts the
+process if none is left."""
 
 from __future__ import annotations
 
+import contextlib
 import resource
 from pathlib import Path
 
 from smeg.answers.metrics import Process
+
+WANTED = 65536
+"""Enough for all connections that gossip allows, and for as many again that may arrive before the first are closed."""
 
 
 def own_process() -> Process:
@@ -16,3 +21,15 @@ def own_process() -> Process:
     except (OSError, ValueError, IndexError):
         pages = 0
     return Process(pages * resource.getpagesize(), used.ru_utime + used.ru_stime)
+
+
+def raise_open_files() -> int:
+    """Raise the limit to `WANTED`, or as far as the system permits. Returns the new limit. Login shells allow only
+    1,024."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    most = WANTED if hard == resource.RLIM_INFINITY else min(WANTED, hard)
+    if soft != resource.RLIM_INFINITY and soft < most:
+        with contextlib.suppress(OSError, ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+    soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return WANTED if soft == resource.RLIM_INFINITY else soft

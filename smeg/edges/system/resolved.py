@@ -1,17 +1,38 @@
-"""Finds out whether systemd-resolved runs, and whether the programs of this host use it."""
+"""Registers this node at systemd-resolved as the DNS server for its names, with `resolvectl` and without blocking.
+
+A registration belongs to a mesh interface. resolved loses it when it or the interface ends, and sends no notification.
+So this checks both regularly.
+"""
 
 from __future__ import annotations
 
+import os
 import shutil
 import socket
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
+
+from smeg.edges.system.command_sequence import CommandSequence
+from smeg.errors import Problem
 
 FOLDER = Path("/run/systemd/resolve")
 """The folder of resolved. It remains when resolved stops."""
 SOCKET = FOLDER / "io.systemd.Resolve"
 """The socket on which resolved listens."""
 PROGRAM = "resolvectl"
+
+CHECK_EVERY = 5.0
+"""seconds between two checks whether anything has to be registered."""
+RETRY_AFTER = 60.0
+"""seconds until the next attempt after a failure."""
+POLL_EVERY = 0.1
+"""seconds between two checks of a running `resolvectl`."""
+TIMEOUT = 20.0
+"""seconds for the commands of one registration."""
+
+Generation = tuple[int, int, int]
+"""Identifies one start of an interface and one start of resolved. It differs after each restart."""
 
 
 def has_program() -> bool:
@@ -33,3 +54,108 @@ def is_asked(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET
     They use it if /etc/resolv.conf is a link to the file that resolved maintains.
     """
     return configuration.resolve() == path.parent / "stub-resolv.conf" and has_program() and listens(path)
+
+
+@dataclass(slots=True)
+class _Link:
+    interface: str
+    domains: tuple[str, ...]
+    registered: Generation | None = None
+    """The generation of the last registration, successful or not."""
+    problem: Problem | None = None
+    retry_at: float = 0.0
+    """The time of the next attempt, if there is a problem."""
+
+
+class ResolvedLinks:
+    def __init__(self, socket: Path = SOCKET) -> None:
+        self._socket = socket
+        self._links: dict[str, _Link] = {}
+        """By mesh id."""
+        self._running: tuple[CommandSequence, _Link] | None = None
+        self._check_at = 0.0
+
+    @property
+    def problems(self) -> tuple[Problem, ...]:
+        return tuple(link.problem for link in self._links.values() if link.problem is not None)
+
+    @property
+    def told(self) -> bool:
+        """Whether any interface has been registered."""
+        return any(link.registered is not None for link in self._links.values())
+
+    def add(self, mesh: str, interface: str, domains: tuple[str, ...]) -> None:
+        """Register these domains for this interface from now on. resolved asks this node only for names under them.
+
+        A domain that begins with a dot also completes short names: with `._short.smeg`, `web` is `web._short.smeg`.
+        """
+        self._links[mesh] = _Link(interface, domains)
+        self._check_at = 0.0
+
+    def remove(self, mesh: str) -> None:
+        self._links.pop(mesh, None)
+
+    def look(self, server: str, now: float) -> Problem | None:
+        """Continue the running registration, or start the next. `server` is `ADDRESS:PORT`. Returns a problem that has
+        just occurred."""
+        failed = None
+        if self._running is not None:
+            registration, link = self._running
+            if not registration.poll(now):
+                return None
+            failed = link.problem = _failure(link.interface, registration.error) if registration.error else None
+            link.retry_at = now + RETRY_AFTER
+            self._running, self._check_at = None, 0.0
+        if now >= self._check_at:
+            self._check_at = now + CHECK_EVERY
+            self._begin(server, now)
+        return failed
+
+    def next_deadline(self, now: float) -> float | None:
+        if self._running is not None:
+            return now + POLL_EVERY
+        return self._check_at if self._links else None
+
+    def close(self) -> None:
+        if self._running is not None:
+            self._running[0].close()
+
+    def _begin(self, server: str, now: float) -> None:
+        """Start the registration of the first mesh that needs one."""
+        for link in self._links.values():
+            generation = _generation(link.interface, self._socket)
+            if generation is None:
+                # resolved does not run, or the interface does not exist. That is not a problem.
+                link.registered = link.problem = None
+            elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
+                link.registered = generation
+                self._running = CommandSequence(_commands(link, server), TIMEOUT, now), link
+                return
+
+
+def _commands(link: _Link, server: str) -> list[list[str]]:
+    options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
+    return [
+        [PROGRAM, "dns", link.interface, server],
+        [PROGRAM, "domain", link.interface, *options],
+        # The parent zones have no signatures for these domains (DNSSEC), so a resolver that validates would reject the
+        # answers. This exempts them.
+        [PROGRAM, "nta", link.interface, *(domain.removeprefix(".") for domain in link.domains)],
+        [PROGRAM, "default-route", link.interface, "false"],
+    ]
+
+
+def _failure(interface: str, error: str) -> Problem:
+    message = f"cannot make systemd-resolved ask this node for names ({interface}): {error}"
+    hint = "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false"
+    return Problem("resolved-untold", message, hint)
+
+
+def _generation(interface: str, path: Path) -> Generation | None:
+    """None if resolved does not run or cannot be used, or if the interface does not exist."""
+    try:
+        found = os.stat(path)
+        index = socket.if_nametoindex(interface)
+    except OSError:
+        return None
+    return (index, found.st_ino, found.st_ctime_ns) if listens(path) and has_program() else None

@@ -13,15 +13,11 @@ from collections import OrderedDict
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from ipaddress import IPv6Address
 from socket import AF_INET, AF_INET6, inet_pton
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system import nat64
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
-from smeg.edges.system.pings import Pings
-from smeg.edges.system.traffic_sample import TrafficSample
-from smeg.edges.system.udp_probes import UdpProbes
 from smeg.edges.system.underlay import is_translated, nat64_addresses, reachable, resolve
 from smeg.errors import LocalError
 
@@ -49,9 +45,6 @@ class Resolver:
         self._pending: set[str] = set()
         self._routes: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
-        self._traffic: TrafficSample | None = None
-        self._pings: Pings | None = None
-        self._udp_probes = UdpProbes()
         self._links = LocalNetworks(frozenset(), ())
         self._links_read_at = -ROUTE_CACHE_TIME
         self._pool: ThreadPoolExecutor | None = None
@@ -83,36 +76,6 @@ class Resolver:
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
         """The endpoints of this host with this UDP port."""
         return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
-
-    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
-        """Some of the addresses in packets that passed an interface since the last call."""
-        if self._traffic is None:
-            self._traffic = TrafficSample(interface)
-        return self._traffic.addresses()
-
-    def traffic_descriptor(self) -> int | None:
-        """The file descriptor that becomes readable when a packet passes the interface given to `recent_addresses`.
-        None if there is none."""
-        return self._traffic.descriptor if self._traffic is not None else None
-
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """Send an echo request through an interface. `size` is the size of the packet in bytes."""
-        if self._pings is None:
-            self._pings = Pings(interface)
-        self._pings.send(to, number, size)
-
-    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
-        """The echo replies since the last call: the sender, the number of the request, and the round-trip time in
-        seconds."""
-        return self._pings.answers() if self._pings is not None else []
-
-    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
-        """Send a UDP packet to these endpoints, from another port than WireGuard's."""
-        self._udp_probes.send(packet, endpoints)
-
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to `send_from_other_port` since the last call, each with its source."""
-        return self._udp_probes.answers()
 
     def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
@@ -171,10 +134,6 @@ class Resolver:
 
     def close(self) -> None:
         self._closed = True
-        self._udp_probes.close()
-        for each in (self._traffic, self._pings):
-            if each is not None:
-                each.close()
         if self._pool is not None:
             self._pool.shutdown(wait=False, cancel_futures=True)
 

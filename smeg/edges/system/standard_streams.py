@@ -10,6 +10,9 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from fcntl import F_GETFL, F_SETFL, fcntl
+from typing import Any
+
+import click
 
 _STREAMS = (("stdin", "r"), ("stdout", "w"), ("stderr", "w"))
 _REFUSED = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
@@ -93,3 +96,12 @@ def _create_alike(path: str, other: os.stat_result) -> int:
         os.fchown(descriptor, other.st_uid, other.st_gid)
     os.fchmod(descriptor, stat.S_IMODE(other.st_mode))
     return descriptor
+
+
+class Program(click.Command):
+    """A click command that is a program of its own. It ends without a traceback if its output cannot be written."""
+
+    def main(self, *args: Any, **extra: Any) -> Any:
+        open_closed()
+        with plain_errors():
+            return super().main(*args, **extra)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import MemoryDisk
 from smeg.documents.keys import NodeKey
-from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_card
+from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
@@ -35,10 +35,10 @@ services = st.builds(
 
 @st.composite
 def cards(draw: st.DrawFn) -> NodeProfile:
-    card = NodeProfile(draw(labels | st.just("")), draw(printable))
+    profile = NodeProfile(draw(labels | st.just("")), draw(printable))
     for service in draw(st.lists(services, max_size=4)):
-        card = card.with_service(service)
-    return card
+        profile = profile.with_service(service)
+    return profile
 
 
 def sealed(fields: dict[str, Any]) -> Any:
@@ -48,15 +48,15 @@ def sealed(fields: dict[str, Any]) -> Any:
 
 @QUICK
 @given(cards())
-def test_a_card_comes_out_of_a_record_as_it_was_put_in(card: NodeProfile) -> None:
-    assert record_of(FOUNDER.record(own=OwnRecord("one", card=card))).card == card
-    assert read_card(card.fields()) == card
+def test_a_profile_comes_out_of_a_record_as_it_was_put_in(profile: NodeProfile) -> None:
+    assert record_of(FOUNDER.record(own=OwnRecord("one", profile=profile))).profile == profile
+    assert read_profile(profile.fields()) == profile
 
 
 def test_a_record_that_says_nothing_has_the_bytes_that_it_had_before_there_were_cards() -> None:
     raw = FOUNDER.record().raw
     assert not any(name in raw for name in (b"alias", b"description", b"services", b"card"))
-    assert record_of(FOUNDER.record()).card is BLANK
+    assert record_of(FOUNDER.record()).profile is BLANK
 
 
 json = st.recursive(
@@ -68,14 +68,14 @@ json = st.recursive(
 
 @QUICK
 @given(st.dictionaries(st.sampled_from(["alias", "description", "services"]), json))
-def test_of_whatever_stands_in_their_place_comes_a_card_or_a_malformed_record(fields: dict[str, Any]) -> None:
+def test_of_whatever_stands_in_their_place_comes_a_profile_or_a_malformed_record(fields: dict[str, Any]) -> None:
     try:
-        card = read_record(sealed(fields)).card
+        profile = read_record(sealed(fields)).profile
     except RemoteError as error:
         code = error.problem.code
     else:
         code = "malformed"
-        assert read_card(card.fields()) == card
+        assert read_profile(profile.fields()) == profile
     assert code == "malformed"
 
 
@@ -108,7 +108,7 @@ def test_of_whatever_stands_in_their_place_comes_a_card_or_a_malformed_record(fi
         {"services": [{"name": f"a{n:02}", "port": 80, "text": ["k=" + "x" * 200]} for n in range(8)]},
     ],
 )
-def test_a_card_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]) -> None:
+def test_a_profile_out_of_bounds_makes_a_record_malformed(fields: dict[str, Any]) -> None:
     with pytest.raises(RemoteError) as caught:
         read_record(sealed(fields))
     assert caught.value.problem.code == "malformed"
@@ -130,10 +130,10 @@ ANY_SCRIPT = {
 
 @pytest.mark.parametrize("text", ANY_SCRIPT)
 def test_a_description_may_be_in_any_script_and_every_release_can_read_its_record(text: str) -> None:
-    card = revised(BLANK, "put-description", {"description": text})
-    assert card.description == text
-    assert card.fields()["description"] == ANY_SCRIPT[text]
-    assert record_of(FOUNDER.record(own=OwnRecord("one", card=card))).card == card
+    profile = revised(BLANK, "put-description", {"description": text})
+    assert profile.description == text
+    assert profile.fields()["description"] == ANY_SCRIPT[text]
+    assert record_of(FOUNDER.record(own=OwnRecord("one", profile=profile))).profile == profile
 
 
 def test_every_blank_in_a_description_is_a_space_and_none_is_at_its_end() -> None:
@@ -163,15 +163,15 @@ def test_a_wrong_request_changes_nothing_and_points_to_the_help(command: str, ar
 
 
 def test_a_service_is_named_by_its_protocol_too_and_deleted_with_or_without_it() -> None:
-    card = BLANK
+    profile = BLANK
     for protocol in ("tcp", "udp"):
-        card = revised(card, "set-service", {"service": {"name": "domain", "port": 53, "protocol": protocol}})
-    card = revised(card, "set-service", {"service": {"name": "domain", "port": 54}})
-    assert [(each.protocol, each.port) for each in card.services] == [("tcp", 54), ("udp", 53)]
-    assert revised(card, "delete-service", {"name": "domain", "protocol": "udp"}).services == card.services[:1]
-    assert revised(card, "delete-service", {"name": "Domain"}) == BLANK
+        profile = revised(profile, "set-service", {"service": {"name": "domain", "port": 53, "protocol": protocol}})
+    profile = revised(profile, "set-service", {"service": {"name": "domain", "port": 54}})
+    assert [(each.protocol, each.port) for each in profile.services] == [("tcp", 54), ("udp", 53)]
+    assert revised(profile, "delete-service", {"name": "domain", "protocol": "udp"}).services == profile.services[:1]
+    assert revised(profile, "delete-service", {"name": "Domain"}) == BLANK
     with pytest.raises(LocalError, match="http"):
-        revised(card, "delete-service", {"name": "http"})
+        revised(profile, "delete-service", {"name": "http"})
 
 
 # With whole daemons, in virtual time.
@@ -201,7 +201,7 @@ def make(hosts: int, seed: int = 1) -> World:
 
 
 def seen(host: Host, of: Host) -> dict[str, Any]:
-    """The card of another host, as this one shows it."""
+    """The profile of another host, as this one shows it."""
     rows = {row["name"]: row for row in host.dashboard.members(MESH)["members"]}
     return {name: rows[of.name][name] for name in ("alias", "description", "services")}
 
