@@ -21,6 +21,7 @@ from smeg.edges.wireguard.netlink import (
     CHANGE,
     DUMP,
     GET,
+    HEADER_BYTES,
     U16,
     U32,
     Attributes,
@@ -159,7 +160,7 @@ class KernelBackend(HostBackend):
 
 def _generic_request(netlink: Netlink, family: int, command: int, flags: int, body: bytes) -> list[Attributes]:
     answers = netlink.request(family, flags, _GENERIC_HEADER.pack(command, 1) + body)
-    return [dict(attributes(answer[_GENERIC_HEADER.size :])) for answer in answers]
+    return [dict(attributes(answer[HEADER_BYTES + _GENERIC_HEADER.size :])) for answer in answers]
 
 
 # Encoding.

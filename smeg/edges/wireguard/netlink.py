@@ -29,6 +29,7 @@ _ATTRIBUTE = struct.Struct("=HH")
 _NESTED = 0x8000
 _TYPE_BITS = 0x3FFF
 _HEADER = struct.Struct("=IHHII")
+HEADER_BYTES = _HEADER.size
 _ERROR_NUMBER = struct.Struct("=i")
 _IS_ERROR = 2
 _IS_DONE = 3
@@ -68,7 +69,7 @@ class Netlink:
                 raise
 
     def request(self, kind: int, flags: int, body: bytes) -> list[memoryview]:
-        """Send a request. Returns the messages of the answer, without their netlink headers. Raises `OSError` with the
+        """Send a request. Returns the messages of the answer, with their netlink headers. Raises `OSError` with the
         kernel's error number."""
         found: list[memoryview] = []
         for _ in range(_ATTEMPTS):
@@ -83,27 +84,27 @@ class Netlink:
         """The messages of an answer, and whether the list did not change while the kernel wrote it."""
         found: list[memoryview] = []
         complete = True
-        for kind, flags, body in self._received():
+        for kind, flags, message in self._received():
             complete = complete and not flags & _DUMP_INTERRUPTED
             if kind in (_IS_ERROR, _IS_DONE):
-                code = _ERROR_NUMBER.unpack_from(body)[0] if body else 0
+                code = _ERROR_NUMBER.unpack_from(message, HEADER_BYTES)[0] if message[HEADER_BYTES:] else 0
                 if code < 0:
                     raise OSError(-code, os.strerror(-code))
                 break
-            found.append(body)
+            found.append(message)
             if not flags & _HAS_MORE:
                 break
         return found, complete
 
     def _received(self) -> Iterator[tuple[int, int, memoryview]]:
-        """The type, the flags and the body of each message that answers the last request."""
+        """The type, the flags and the bytes of each message that answers the last request."""
         while True:
             data = memoryview(self._socket.recv(_LONGEST_ANSWER))
             start = 0
             while start + _HEADER.size <= len(data):
                 length, kind, flags, sequence, _ = _HEADER.unpack_from(data, start)
                 if sequence == self._sequence:
-                    yield kind, flags, data[start + _HEADER.size : start + length]
+                    yield kind, flags, data[start : start + length]
                 start += max((length + 3) & ~3, _HEADER.size)
 
 
@@ -129,16 +130,6 @@ def text_attribute(kind: int, text: str) -> bytes:
     return attribute(kind, text.encode() + b"\0")
 
 
-def text_in(found: Attributes, kind: int) -> str:
-    """The value of a text attribute; empty if it is missing."""
-    return bytes(found.get(kind, b"")).rstrip(b"\0").decode(errors="replace")
-
-
 def number_in(found: Attributes, kind: int) -> int:
     """The value of an unsigned attribute of any size; 0 if it is missing."""
     return int.from_bytes(found.get(kind, b""), sys.byteorder)
-
-
-def nested_in(found: Attributes, kind: int) -> Attributes:
-    """The attributes inside an attribute; none if it is missing."""
-    return dict(attributes(found[kind])) if kind in found else {}
