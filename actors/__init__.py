@@ -12,8 +12,7 @@ never calls another actor and never waits for one.
     node.py                  the root actor: starts, supervises and stops the others
     factory.py, supervision.py, mesh_supervision.py, meshes.py, reloading.py
                              the parts of the root actor
-    device.py                one WireGuard interface; `interface` opens and changes it, `device_planner` works out what
-                             it should look like, `device_throttle` decides when to plan
+    device.py                one WireGuard interface; its logic is in `smeg/device` and `smeg/tunnels`
     daemon.py                `smeg-node`
 
 Start with `base.py` and `wiring.py`. `docs/actors.md` lists the messages of each actor.

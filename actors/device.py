@@ -12,19 +12,18 @@ from dataclasses import dataclass, replace
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.descriptors import Descriptors
-from actors.device_former import FormerInterface
 from actors.device_hooks import DeviceHooks
-from actors.device_host import DeviceHost
-from actors.device_planner import InterfacePlanner, Underlay
-from actors.device_throttle import RETRY_AFTER, PlanThrottle
-from actors.device_tunnels import TunnelMonitor
-from actors.interface import Interface, OpenBackend
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
+from smeg.device.descriptors import Descriptors
 from smeg.device.desired_state import View
+from smeg.device.former_interface import FormerInterface
 from smeg.device.former_keys import second_interface
+from smeg.device.host_forwarding import DeviceHost
+from smeg.device.interface import Interface, OpenBackend
+from smeg.device.interface_planner import InterfacePlanner
+from smeg.device.plan_throttle import RETRY_AFTER, PlanThrottle
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
@@ -34,6 +33,8 @@ from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
 from smeg.moved import departed
 from smeg.schedule import Schedule, act_until_settled
+from smeg.tunnels.monitor import TunnelMonitor
+from smeg.tunnels.underlay import Underlay
 
 CHECK_INTERVAL = 30.0
 """Seconds between two checks of the real interface, because another program may have changed it."""
@@ -80,7 +81,14 @@ class DeviceActor(Actor):
         descriptors = Descriptors(self.address.watch)
         self._host = DeviceHost(self._interface, descriptors.part(), runtime.now)
         self._tunnels = TunnelMonitor(
-            runtime, settings.handshake_interval, self._interface, self._planner, underlay, descriptors
+            settings.handshake_interval,
+            self._interface,
+            self._planner,
+            underlay,
+            descriptors,
+            runtime.entropy,
+            runtime.wall,
+            runtime.now,
         )
         self._throttle = PlanThrottle()
         self._hooks = DeviceHooks(config.hooks, spec.name)

@@ -10,18 +10,18 @@ from typing import Literal
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.device_planner import Underlay
-from actors.interface import OpenBackend
 from actors.routing_table import RoutingTableActor
 from actors.store import Disk
 from smeg.config.configuration import Config
 from smeg.config.values import PublicEndpoint
+from smeg.device.interface import OpenBackend
 from smeg.documents.verifier import Verifier
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.hooks import HookPolicy
 from smeg.model.route_policy import RoutePolicy
 from smeg.paths.ml_kem import MlKem, answer
+from smeg.tunnels.underlay import Underlay
 
 MakeEdge = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""

@@ -10,13 +10,13 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 
-from actors.device_port import WireGuardPort
 from scenarios.script.model import Group
 from scenarios.simulated.stand_ins import LiteralUnderlay, NoPort
 from scenarios.simulated.tcp_lines import TcpLines
-from smeg.device.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
 from smeg.documents.endpoints import Endpoint
 from smeg.messages.paths import LOCALHOST
+from smeg.tunnels.relaying import INITIATION, RESPONSE, RESPONSE_BYTES
+from smeg.tunnels.underlay import WireGuardPort
 
 MAPPING_TIMEOUT = 120.0
 """seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""

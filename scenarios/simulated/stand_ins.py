@@ -12,17 +12,17 @@ from typing import Protocol
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.device_port import WireGuardPort
 from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.model.stored import Ended, StoredMesh
 from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SEED_BYTES, SHARED_BYTES
+from smeg.tunnels.relaying import Flow
+from smeg.tunnels.underlay import WireGuardPort
 
 
 class Listener(Protocol):
@@ -163,7 +163,7 @@ class Prober(Actor):
 
 
 class NoPort:
-    """A port of WireGuard at which nothing arrives. See `actors.device_port.WireGuardPort`."""
+    """A port of WireGuard at which nothing arrives. See `smeg.tunnels.underlay.WireGuardPort`."""
 
     opened = True
     descriptors = ()
@@ -192,7 +192,7 @@ class NoPort:
 
 class LiteralUnderlay:
     """An underlay in which all endpoints have literal addresses, so that nothing is resolved. See
-    `actors.device_planner.Underlay`."""
+    `smeg.tunnels.underlay.Underlay`."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints

@@ -14,8 +14,8 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
+from smeg.device.derived_paths import paths
 from smeg.device.hops import Hops
-from smeg.device.paths import paths
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey

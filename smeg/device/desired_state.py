@@ -1,7 +1,7 @@
 """Computes what this node's interface in one mesh should look like: a pure function of members, liveness and routes.
 
-`paths` works out with which members this node has tunnels, and which tunnel leads to which member. The prefixes behind
-a member go into the same tunnel as its address, as the chosen routes say.
+`derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which member. The
+prefixes behind a member go into the same tunnel as its address, as the chosen routes say.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
 peers may contain each other, but are never equal. While news is on its way, a route for forwarded packets and a route
@@ -15,9 +15,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
+from smeg.device.derived_paths import paths
 from smeg.device.former_keys import with_former
 from smeg.device.hops import Hops
-from smeg.device.paths import paths
 from smeg.device.recursive_routes import ipv6_numbers, table_for
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.certificates import Role

@@ -7,7 +7,6 @@ from collections.abc import Set as AbstractSet
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.path_size import MIN_MTU
 from smeg.device.relays import ClientRelays, Relays
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
@@ -17,6 +16,7 @@ from smeg.model.device import PeerStats
 from smeg.model.members import Members
 from smeg.model.slack import Slack
 from smeg.paths.path_messages import NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
+from smeg.tunnels.path_size import MIN_MTU
 
 
 class PathContext:

@@ -14,10 +14,10 @@ from itertools import pairwise
 import pytest
 
 from actors.device import CHECK_INTERVAL
-from actors.device_throttle import KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER, RETRY_AFTER
-from actors.interface import BRIEF_KEEPALIVE
 from smeg import messages as m
+from smeg.device.interface import BRIEF_KEEPALIVE
 from smeg.device.plan import difference
+from smeg.device.plan_throttle import KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER, RETRY_AFTER
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import Route

@@ -13,7 +13,7 @@ import pytest
 from scenarios.real.hosts import World
 from tests.daemons.machines import Machines
 from tests.daemons.natted import Nat
-from tests.daemons.opening import OUTSIDE, OpeningRouter
+from tests.daemons.port_mapping_router import OUTSIDE, OpeningRouter
 from tests.nodes import ask_daemon, make_world, wait_for
 from tests.pasting import recipes, with_code
 

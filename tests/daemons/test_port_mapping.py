@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.daemons.natted import Nat
-from tests.daemons.opening import OUTSIDE, PROTOCOLS, OpeningRouter
+from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
 from tests.nodes import Node, form_mesh, make_world, wait_for
 
 MESH = "home"

@@ -50,7 +50,7 @@ class TwoUplinks:
             self.outside.run(["ip", "address", "add", f"{site}/128", "dev", "lo"])
         self.outside.run(["sysctl", "-qw", "net.ipv6.icmp.echo_ignore_all=1"])
         links = [f"down{number}" for number, _ in enumerate(EXITS, start=1)]
-        argv = [sys.executable, "-m", "tests.daemons.answering", *links]
+        argv = [sys.executable, "-m", "tests.daemons.ping_responder", *links]
         self.outside.start(argv, env={"PYTHONPATH": str(ROOT)}, log=self.outside.folder / "answering.log")
         if probe:
             self.outside.start([sys.executable, "-c", _SERVER % PROBED])

@@ -16,7 +16,7 @@ from smeg.documents.records import Route
 from smeg.model import ipv4
 from smeg.model.device import Table
 from tests.builders import QUICK
-from tests.device.test_left_paths import view_of
+from tests.device.test_inherited_paths import view_of
 from tests.device.test_relays import everybody, nowhere, peers
 
 OWN, *OTHERS = peers()

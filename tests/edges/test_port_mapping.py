@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from scenarios.real.hosts import World
 from smeg.edges.system.router import Epoch
 from tests.daemons.natted import Nat
-from tests.daemons.opening import OUTSIDE, PROTOCOLS, OpeningRouter
+from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
 from tests.nodes import make_world, wait_for
 
 KEEPER = """

@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, RemoteError
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
-from tests.paths.shaking_hands import Couple
+from tests.paths.key_exchange_bench import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)
 ENDS = Ends("home", ONE, TWO)

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.paths.preshared_keys import RENEW_AFTER
-from tests.paths.shaking_hands import REJECT, Couple
+from tests.paths.key_exchange_bench import REJECT, Couple
 
 SOON = 15.0
 """seconds within which two members that exchange packets have agreed on a key."""

@@ -12,13 +12,13 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.udp_tests import ANSWER_TIMEOUT
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
+from smeg.tunnels.udp_tests import ANSWER_TIMEOUT
 from tests.builders import WALL
 from tests.paths.test_paths import DELAY, KEYS, MESH, NODES, members
 

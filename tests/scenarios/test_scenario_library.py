@@ -11,13 +11,13 @@ from ipaddress import IPv6Network
 
 import pytest
 
-from actors.device_planner import InterfacePlanner
 from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
 from scenarios.searching.attempt import Case, Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, Shrunk
 from scenarios.simulated.simulated_host import SimulatedHost
+from smeg.device.interface_planner import InterfacePlanner
 from smeg.documents.keys import NodeKey
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat

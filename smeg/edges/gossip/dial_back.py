@@ -17,7 +17,6 @@ from dataclasses import replace
 import zmq
 
 from smeg import messages as m
-from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
@@ -25,6 +24,7 @@ from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.echo import Echo
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.schedule import Schedule
+from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 MIN_TIMEOUT, MAX_TIMEOUT = 2.0, 25.0
 """seconds for an attempt. On a slow line it has as long as a handshake takes, but not longer than `MAX_TIMEOUT`."""

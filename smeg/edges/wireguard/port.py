@@ -16,8 +16,12 @@ from contextlib import suppress
 from functools import lru_cache
 from ipaddress import ip_address
 
-from smeg.device.path_probes import MAGIC
-from smeg.device.relaying import (
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.system.underlay import source_address
+from smeg.edges.wireguard.relay_offload import RelayOffload
+from smeg.model.device import MARK
+from smeg.tunnels.path_probes import MAGIC
+from smeg.tunnels.relaying import (
     COOKIE,
     COOKIE_BYTES,
     DATA,
@@ -28,10 +32,6 @@ from smeg.device.relaying import (
     RESPONSE_BYTES,
     Flow,
 )
-from smeg.documents.endpoints import Endpoint
-from smeg.edges.system.underlay import source_address
-from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.model.device import MARK
 
 _SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
 _NEXT = re.compile(rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL)

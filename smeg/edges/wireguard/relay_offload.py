@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from functools import cache
 from ipaddress import ip_address
 
-from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.commands import run
 from smeg.edges.system.filter_table import FilterTable
@@ -25,6 +24,7 @@ from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.rtnetlink import Link, NextHop, RouteSocket
 from smeg.errors import LocalError
 from smeg.messages.paths import LOCALHOST
+from smeg.tunnels.relaying import Flow
 
 LARGEST = 1500
 """bytes. Larger packets are left to the program, because the kernel has probably joined them."""

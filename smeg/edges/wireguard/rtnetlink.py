@@ -174,9 +174,8 @@ class RouteSocket:
         """Where WireGuard's own packets to an address go. None if the route leads to this host itself, to several
         hosts, or into an encapsulation. Raises `LocalError` if there is no route."""
         family = AF_INET if address.version == 4 else AF_INET6
-        query = _message(
-            rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=str(ip_address(address.packed)), RTA_MARK=MARK
-        )
+        without_zone = str(address).partition("%")[0]
+        query = _message(rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=MARK)
         with explained("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):

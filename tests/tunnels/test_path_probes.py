@@ -6,9 +6,9 @@ from itertools import pairwise
 from math import inf
 from random import Random
 
-from smeg.device.path_probes import EVERY, LONGEST, PathProbes
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
+from smeg.tunnels.path_probes import EVERY, LONGEST, PathProbes
 from tests.builders import secret
 
 ONE, OTHER = secret("probes one"), secret("probes other")

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from actors.device_planner import InterfacePlanner
-from actors.interface import Interface
+from smeg.device.interface import Interface
+from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.trials import EndpointTrials, has_session
-from smeg.device.tunnel_repairs import unknown_to_relays
 from smeg.documents.keys import NodeKey
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
+from smeg.tunnels.repairs import unknown_to_relays
 
 BATCH, BATCH_INTERVAL = 32, 0.25
 """Handshakes that are started at a time, and seconds until the next ones."""

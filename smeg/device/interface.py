@@ -45,6 +45,8 @@ class Interface:
         self._open_backend = open_backend
         self.backend: Backend | None = None
         """None while there is no interface."""
+        self._on_host: OnHost | None = None
+        """The same backend, if its interface is a real one."""
         self._known: Simulated | None = None
         """The last known state. None if the interface has to be read."""
         self.planned: Mapping[bytes, WgPeer] = {}
@@ -75,13 +77,14 @@ class Interface:
                     continue
                 break
             self.backend, self._known, self.planned = backend, Simulated(state), state.peers
+            self._on_host = backend if isinstance(backend, OnHost) else None
             return backend, state
         assert failure is not None, "there is at least one port to try"
         raise failure
 
     def close(self) -> bool:
         """Remove the interface. Returns whether there was one."""
-        backend, self.backend = self.backend, None
+        backend, self.backend, self._on_host = self.backend, None, None
         if backend is not None:
             backend.close()
         return backend is not None
@@ -102,7 +105,7 @@ class Interface:
         except LocalError as error:
             self._known = None
             if error.problem.code == "device-gone":
-                self.backend = None
+                self.backend = self._on_host = None
                 with suppress(LocalError):
                     backend.close()
             raise
@@ -137,20 +140,20 @@ class Interface:
     @property
     def descriptors(self) -> tuple[int, ...]:
         """Descriptors that can be read when another program has changed something."""
-        return self.backend.descriptors if isinstance(self.backend, OnHost) else ()
+        return self._on_host.descriptors if self._on_host is not None else ()
 
     def has_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
-        return isinstance(self.backend, OnHost) and self.backend.has_changed()
+        return self._on_host is not None and self._on_host.has_changed()
 
     def is_in_place(self) -> bool:
         """Whether addresses, routes and rules are as planned. Peers are not checked, because reading thousands is
         slow."""
-        if not isinstance(self.backend, OnHost) or self._known is None:
+        if self._on_host is None or self._known is None:
             return True
         known = self._known.without_peers()
         try:
-            found = self.backend.read_link()
+            found = self._on_host.read_link()
         except LocalError:
             return False
         return known == replace(found, public_key=known.public_key, listen_port=known.listen_port, fwmark=known.fwmark)
@@ -158,7 +161,7 @@ class Interface:
     def let_pass(self, need: Need, manage: bool) -> list[Problem]:
         """Let packet filters pass what others need, if `manage` allows changes. Returns the problems with what they
         still drop."""
-        return self.backend.let_pass(need, manage) if isinstance(self.backend, OnHost) else []
+        return self._on_host.let_pass(need, manage) if self._on_host is not None else []
 
     def handshakes(self) -> Mapping[bytes, PeerStats] | None:
         """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next check of the interface

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from itertools import count
 from math import inf
 
-from smeg.device.path_size import MIN_MTU, SMALL, PathSize
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Quality
+from smeg.tunnels.path_size import MIN_MTU, SMALL, PathSize
 
 EVERY = 5.0
 """Seconds between two echoes."""

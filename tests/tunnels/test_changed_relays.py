@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from smeg.device.tunnel_repairs import unknown_to_relays
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.device import PeerStats
+from smeg.tunnels.repairs import unknown_to_relays
 from tests.device.test_relays import clients, everybody, peers
 
 MEMBER, (FORMER, NEW) = clients()[0], peers()[:2]

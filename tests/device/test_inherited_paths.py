@@ -7,9 +7,9 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.device.derived_paths import paths
 from smeg.device.desired_state import View, wanted
-from smeg.device.left_paths import left_paths
-from smeg.device.paths import paths
+from smeg.device.inherited_paths import left_paths
 from smeg.documents.keys import NodeKey
 from tests.builders import QUICK
 from tests.device.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_place, peers

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, Echo, MeasuredPaths
-from smeg.device.path_size import CHECK, MIN_MTU, RAISE, STEP
 from smeg.documents.keys import NodeKey
+from smeg.tunnels.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, Echo, MeasuredPaths
+from smeg.tunnels.path_size import CHECK, MIN_MTU, RAISE, STEP
 from tests.builders import QUICK
 
 MTU = 1420

@@ -6,10 +6,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.device.desired_state import View
-from smeg.device.tunnel_repairs import answered_through_relay
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.device import PeerStats, WgPeer
+from smeg.tunnels.repairs import answered_through_relay
 from tests.device.test_relays import MESH, NOBODY, clients, everybody, peers
 
 MEMBER, RELAY, ANOTHER = (everybody()[key] for key in peers()[:3])

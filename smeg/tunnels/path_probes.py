@@ -16,11 +16,11 @@ from dataclasses import dataclass
 from hashlib import blake2s
 from math import inf
 
-from smeg.device.path_size import MIN_MTU
-from smeg.device.relaying import LEAST_DATA_BYTES
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, possession, x25519_public
 from smeg.errors import RemoteError
+from smeg.tunnels.path_size import MIN_MTU
+from smeg.tunnels.relaying import LEAST_DATA_BYTES
 
 MAGIC = b"\xcasmg"
 """The first octets of each packet. WireGuard drops packets that begin with them."""

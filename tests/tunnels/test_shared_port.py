@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from random import Random
 
-from actors.device_port import READ_SOON, SharedPort
-from smeg.device.path_probes import PathProbes
-from smeg.device.relaying import Flow
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
-from tests.device.test_relaying import ALICE, BOB, KEYS, ONE, PLACES, RELAY, TWO, A, B, answer, call, data
+from smeg.tunnels.path_probes import PathProbes
+from smeg.tunnels.relaying import Flow
+from smeg.tunnels.shared_port import READ_SOON, SharedPort
+from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, PLACES, RELAY, TWO, A, B, answer, call, data
 
 MOVED = Endpoint("198.51.100.9", 1024)
 

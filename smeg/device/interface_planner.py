@@ -6,15 +6,13 @@ from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from ipaddress import IPv6Address
-from typing import Protocol
 
-from actors.device_port import WireGuardPort
 from smeg import messages as m
 from smeg.core import Message
 from smeg.device.desired_state import View, wanted
 from smeg.device.former_keys import still_used
 from smeg.device.hops import Hops
-from smeg.device.left_paths import left_paths
+from smeg.device.inherited_paths import left_paths
 from smeg.device.member_endpoints import MemberEndpoints, Resolver
 from smeg.device.recursive_routes import outside
 from smeg.device.relays import Relays
@@ -30,51 +28,18 @@ from smeg.model.device import DeviceState, PeerStats, WgPeer
 from smeg.model.static_clients import StaticClient, still_valid
 
 
-class Underlay(Resolver, Protocol):
-    """The network below the mesh, in which members have their endpoints."""
-
-    def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
-        """The endpoints of this UDP port at this host's own addresses."""
-
-    def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
-        """Some of the addresses in packets that have passed the interface since the last call."""
-
-    def traffic_descriptor(self) -> int | None:
-        """A descriptor that can be read as soon as a packet passes the interface. None if this cannot be noticed."""
-
-    def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """Send an echo request of `size` bytes through an interface."""
-
-    def echoes(self) -> list[tuple[IPv6Address, int, float]]:
-        """The echo replies since the last call: the sender, the number, and the seconds until the reply."""
-
-    def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
-        """Send this packet to these endpoints by UDP, from another port than WireGuard's."""
-
-    def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to such packets since the last call, with their senders."""
-
-    def open_port(self, port: int) -> WireGuardPort:
-        """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
-
-    def listen(self, resolved: Callable[[], None]) -> None:
-        """Call `resolved`, from any thread, when the address of a name has become known."""
-
-    def close(self) -> None: ...
-
-
 class InterfacePlanner:
     """`wall` gives seconds since 1970."""
 
     def __init__(
-        self, view: View, underlay: Underlay, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
+        self, view: View, resolver: Resolver, wall: Callable[[], int], worked: Iterable[Endpoint] = ()
     ) -> None:
         """`worked`: endpoints at which WireGuard has answered to earlier daemons."""
         self.view = view
         """Everything that the state of the interface follows from."""
-        self._underlay = underlay
+        self._resolver = resolver
         self._overlay = overlay_prefix(view.mesh)
-        self.endpoints = MemberEndpoints(view.mesh, underlay, worked)
+        self.endpoints = MemberEndpoints(view.mesh, resolver, worked)
         self._silent: AbstractSet[NodeKey] = frozenset()
         """Members whose tunnels do not answer, or would not without a relay."""
         self._ports: Mapping[NodeKey, int] = {}
@@ -265,7 +230,7 @@ class InterfacePlanner:
         for member in map(self.view.members.get, self.diverted | answers_again):
             if member is None:
                 continue
-            found[member.certified.wireguard] = self._underlay.candidates(self.endpoints.known(member, self.view), now)
+            found[member.certified.wireguard] = self._resolver.candidates(self.endpoints.known(member, self.view), now)
         return found
 
     def proven(self, answered: Mapping[bytes, Endpoint]) -> frozenset[NodeKey]:
@@ -299,7 +264,7 @@ class InterfacePlanner:
 
     def published(self, key: NodeKey, now: float) -> tuple[Endpoint, ...]:
         """The resolved endpoints in a member's record."""
-        return self._underlay.candidates(outside(self.view.members[key].record.wireguard, self._overlay), now)
+        return self._resolver.candidates(outside(self.view.members[key].record.wireguard, self._overlay), now)
 
     def found(self, key: NodeKey, endpoint: Endpoint) -> None:
         """The WireGuard of this member answers at this endpoint."""

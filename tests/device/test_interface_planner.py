@@ -5,10 +5,10 @@ from __future__ import annotations
 
 from ipaddress import IPv6Network
 
-from actors.device_planner import InterfacePlanner
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
 from smeg.device.desired_state import View
+from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.trials import Trial
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint

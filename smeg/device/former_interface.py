@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from actors.interface import Interface, OpenBackend
 from smeg.device.former_keys import second_interface
+from smeg.device.interface import Interface, OpenBackend
 from smeg.errors import LocalError
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.model.forwarding import NOTHING

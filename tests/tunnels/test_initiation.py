@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import sys
 
-from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
+from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 PORT = 51820
 OWN, KNOCKING, STRANGE = (Secret(bytes([number]) * 32) for number in (1, 2, 3))

@@ -21,11 +21,11 @@ from math import inf
 
 from smeg.backoff import Backoff
 from smeg.device.desired_state import View
-from smeg.device.initiation import ENTROPY, answered, initiation
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.model.device import PeerStats, WgPeer
 from smeg.model.slack import Slack
+from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
 MEMBERS_ASKED = 3
 """other members that are asked at a time."""

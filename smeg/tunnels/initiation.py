@@ -14,8 +14,8 @@ from hashlib import blake2s
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as encrypt
 from nacl.bindings import crypto_scalarmult
 
-from smeg.device.relaying import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
 from smeg.documents.keys import Secret, x25519_public
+from smeg.tunnels.relaying import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
 
 ENTROPY = 36
 """random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to it."""

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
+from smeg.device.derived_paths import paths
 from smeg.device.desired_state import View
-from smeg.device.paths import paths
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.device import WgPeer

@@ -6,27 +6,27 @@ actor. So a node learns early that it needs a direct path to a member, and few p
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 
-from actors.descriptors import Descriptors
-from actors.device_handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
-from actors.device_meter import PathMeter
-from actors.device_planner import InterfacePlanner, Underlay
-from actors.device_port import SharedPort
-from actors.interface import Interface
-from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.path_probes import PathProbes
+from smeg.device.descriptors import Descriptors
+from smeg.device.interface import Interface
+from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.trials import WAKE_DELAY, EndpointTrials, has_session
-from smeg.device.tunnel_repairs import answered_through_relay
-from smeg.device.udp_tests import UdpTests
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey
+from smeg.documents.keys import Entropy, NodeKey
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
+from smeg.tunnels.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter
+from smeg.tunnels.meter import PathMeter
+from smeg.tunnels.path_probes import PathProbes
+from smeg.tunnels.repairs import answered_through_relay
+from smeg.tunnels.shared_port import SharedPort
+from smeg.tunnels.udp_tests import UdpTests
+from smeg.tunnels.underlay import Underlay
 
 FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
@@ -37,16 +37,19 @@ MOST_DETAILED = 16
 
 
 class TunnelMonitor:
-    """`interval`: seconds between two polls, 0 for a backend without handshakes."""
+    """`interval`: seconds between two polls, 0 for a backend without handshakes. `wall` gives seconds since 1970,
+    `clock` monotonic seconds."""
 
     def __init__(
         self,
-        runtime: Runtime,
         interval: float,
         interface: Interface,
         planner: InterfacePlanner,
         underlay: Underlay,
         descriptors: Descriptors,
+        entropy: Entropy,
+        wall: Callable[[], int],
+        clock: Callable[[], float],
     ) -> None:
         self._mesh = planner.view.mesh
         self._interval = interval
@@ -55,11 +58,9 @@ class TunnelMonitor:
         self._underlay = underlay
         self._slack = Slack[bytes]()
         self._trials = EndpointTrials(interface.public_key, self._slack)
-        self._udp = UdpTests(interface.private_key, runtime.entropy, runtime.wall, self._slack)
-        self._probes = PathProbes(interface.private_key, runtime.entropy)
-        self.port = SharedPort(
-            interface.public_key, self._probes, descriptors.part(), interface.handshakes, runtime.now
-        )
+        self._udp = UdpTests(interface.private_key, entropy, wall, self._slack)
+        self._probes = PathProbes(interface.private_key, entropy)
+        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.handshakes, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
         self._meter = PathMeter(interface, planner, underlay)
         self._wake_on = descriptors.part()

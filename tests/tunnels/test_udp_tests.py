@@ -8,7 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import View
-from smeg.device.udp_tests import (
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, Secret
+from smeg.messages.paths import LOCALHOST
+from smeg.model.device import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.slack import Slack
+from smeg.tunnels.udp_tests import (
     ANSWER_TIMEOUT,
     ASK_ALL_ENDPOINTS_AFTER,
     FIRST_RETRY,
@@ -19,11 +24,6 @@ from smeg.device.udp_tests import (
     STABLE_AFTER,
     UdpTests,
 )
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import NodeKey, Secret
-from smeg.messages.paths import LOCALHOST
-from smeg.model.device import INITIATION_BYTES, PeerStats, WgPeer
-from smeg.model.slack import Slack
 from tests.builders import QUICK, WALL
 from tests.device.test_relays import MESH, NOBODY, everybody, peers
 

@@ -1,4 +1,4 @@
-"""Answers each IPv6 ping through the interface on which it came in: `python -m tests.daemons.answering INTERFACE...`.
+"""Answers each IPv6 ping through the interface on which it came in. The arguments are the names of the interfaces.
 
 The kernel would send all answers through the interface that its routes prefer. `net.ipv6.icmp.echo_ignore_all` has to
 be on, so that the kernel itself does not answer.

@@ -7,8 +7,11 @@ from collections.abc import Mapping
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.initiation import ENTROPY, answered, initiation
-from smeg.device.relaying import (
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import x25519_public
+from smeg.model.device import PeerStats
+from smeg.tunnels.initiation import ENTROPY, answered, initiation
+from smeg.tunnels.relaying import (
     AT_ONCE,
     COOKIE,
     CROSSING_WINDOW,
@@ -23,9 +26,6 @@ from smeg.device.relaying import (
     checksum,
     mac_key,
 )
-from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import x25519_public
-from smeg.model.device import PeerStats
 from tests.builders import QUICK, WALL, secret
 
 RELAY, SECOND, THIRD, ALICE, BOB, CAROL = SECRETS = [secret(f"relaying {number}") for number in range(6)]

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Mapping
 from math import inf
-from typing import Protocol
 
-from actors.descriptors import Watch
-from smeg.device.path_probes import MAGIC, PathProbes
-from smeg.device.relaying import COOKIE, DATA, RESPONSE, Flow, RelayTable
+from smeg.device.descriptors import Watch
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
+from smeg.tunnels.path_probes import MAGIC, PathProbes
+from smeg.tunnels.relaying import COOKIE, DATA, RESPONSE, Flow, RelayTable
+from smeg.tunnels.underlay import WireGuardPort
 
 READ_AGAIN, READ_SOON = 1.0, 0.05
 """Seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
@@ -19,36 +19,6 @@ comes from an unknown endpoint."""
 OFFLOAD_DELAY, PAUSE_FACTOR = 0.3, 20.0
 """Seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
 MOST_ANSWERS = 64
-
-
-class WireGuardPort(Protocol):
-    """WireGuard's UDP port, for packets that are not for or from WireGuard here."""
-
-    opened: bool
-    """Whether this process may use the port."""
-
-    @property
-    def descriptors(self) -> tuple[int, ...]:
-        """These can be read when packets have arrived."""
-
-    def take(self, sessions: Collection[int]) -> None:
-        """Receive the data packets with these session numbers, too."""
-
-    def speed_up(self, flows: Collection[Flow]) -> None:
-        """Have the kernel pass on these packets, as far as it can. The others are still received here."""
-
-    def left(self) -> Collection[Flow]:
-        """The packets that the kernel still passes on for an earlier daemon."""
-
-    def forget(self) -> None:
-        """Have the kernel pass on nothing any more."""
-
-    def received(self) -> Iterator[tuple[Endpoint, bytes]]:
-        """The packets that have arrived, each with its source."""
-
-    def send(self, payload: bytes, to: Endpoint) -> None: ...
-
-    def close(self) -> None: ...
 
 
 class SharedPort:

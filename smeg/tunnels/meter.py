@@ -7,16 +7,17 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 from math import inf
 
-from actors.device_planner import InterfacePlanner, Underlay
-from actors.interface import Interface
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.measured_paths import MeasuredPaths
-from smeg.device.path_size import SMALL
+from smeg.device.interface import Interface
+from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.route_sizes import route_sizes
 from smeg.documents.keys import NodeKey
 from smeg.model.device import Table
 from smeg.schedule import Schedule
+from smeg.tunnels.measured_paths import MeasuredPaths
+from smeg.tunnels.path_size import SMALL
+from smeg.tunnels.underlay import Underlay
 
 HOST_PING = 0
 """The number of an echo request that only tests whether a host is up."""

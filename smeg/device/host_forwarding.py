@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from actors.descriptors import Watch
-from actors.interface import Interface
+from smeg.device.descriptors import Watch
+from smeg.device.interface import Interface
 from smeg.errors import Problem
 from smeg.model.forwarding import Mode, Need, Setting, ensure
 from smeg.schedule import Schedule

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.device.paths import paths
+from smeg.device.derived_paths import paths
 from smeg.device.relays import Relays
 from smeg.documents.keys import NodeKey
 from tests.device.test_relays import NOBODY, clients, everybody, peers
