@@ -57,7 +57,7 @@ from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.messages import Reload, Shutdown, Stays
+from smeg.messages import Leftovers, Reload, Shutdown
 from smeg.model.ipv4 import mapped
 from smeg.moved import departed
 
@@ -71,7 +71,11 @@ KEYS_OF: Mapping[ActorKind, tuple[str, ...]] = {
     ActorKind.EXIT: ("acceptDefaults", "advertiseDefaults", "advertise", MESHES, EXIT, SHARED),
 }
 """The configuration keys on which these actors depend. An actor is replaced when one of its keys changes."""
-LEFT_BY_SIGNAL = {signal.SIGINT: Stays.NOTHING, signal.SIGTERM: Stays.TUNNELS, signal.SIGUSR1: Stays.EVERYTHING}
+LEFT_BY_SIGNAL = {
+    signal.SIGINT: Leftovers.NOTHING,
+    signal.SIGTERM: Leftovers.TUNNELS,
+    signal.SIGUSR1: Leftovers.EVERYTHING,
+}
 """SIGTERM may mean an end or a restart, so the tunnels stay for a while."""
 REMOVE_AFTER = 10
 """seconds from the end of a daemon until the tunnels that it left are removed."""
@@ -235,9 +239,9 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool) -> Pr
         signal.alarm(math.ceil(END_LIMIT))
         notify(STOPPING)
         stays = LEFT_BY_SIGNAL[signal.Signals(number)]
-        if stays is Stays.TUNNELS and not os.path.exists(sys.argv[0]):
+        if stays is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
             # The program has been uninstalled, so it could not remove the tunnels later.
-            stays = Stays.NOTHING
+            stays = Leftovers.NOTHING
         events.put(Shutdown(stays))
 
     def hang_up(number: int, frame: object) -> None:

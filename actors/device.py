@@ -20,7 +20,7 @@ from smeg.device.descriptors import Descriptors
 from smeg.device.desired_state import View
 from smeg.device.former_interface import FormerInterface
 from smeg.device.former_keys import second_interface
-from smeg.device.host_forwarding import DeviceHost
+from smeg.device.host_forwarding import HostForwarding
 from smeg.device.interface import Interface, OpenBackend
 from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.plan_throttle import RETRY_AFTER, PlanThrottle
@@ -79,7 +79,7 @@ class DeviceActor(Actor):
         self._interface = Interface(spec, open_backend)
         self._former = FormerInterface(mesh, settings.former, spec, open_backend, runtime.wall)
         descriptors = Descriptors(self.address.watch)
-        self._host = DeviceHost(self._interface, descriptors.part(), runtime.now)
+        self._host = HostForwarding(self._interface, descriptors.part(), runtime.now)
         self._tunnels = TunnelMonitor(
             settings.handshake_interval,
             self._interface,
@@ -117,7 +117,7 @@ class DeviceActor(Actor):
         self._throttle.handle(message)
         self._tunnels.handle(message, now)
         match message:
-            case m.MembersChanged() | m.LivenessChanged() | m.LinksMade() | m.MembersFoundAt():
+            case m.MembersChanged() | m.LivenessChanged() | m.HostsReached() | m.MembersFoundAt():
                 return self._planner.inherited_paths()
             case m.PathsChanged():
                 self._relays_for_peers = message.relays
@@ -180,7 +180,7 @@ class DeviceActor(Actor):
             self._reopen_at = now + RETRY_AFTER
             return [m.DeviceFailed(self.mesh, error.problem)]
         self._throttle.opened(adopted=bool(state.peers))
-        self._planner.take_over(state, (self._interface.handshakes() or {}) if state.peers else {})
+        self._planner.take_over(state, (self._interface.read_stats() or {}) if state.peers else {})
         self._check_at = now + CHECK_INTERVAL
         self._host.listen()
         self._tunnels.opened(now)

@@ -94,9 +94,9 @@ class DnsActor(Actor):
 
     def settle(self, now: float) -> Iterable[Message]:
         self._register(now)
-        if self._resolved is not None and self._resolved.told:
+        if self._resolved is not None and self._resolved.is_registered:
             self._update_short_names(now)
-        if self._expiry_at is None and self._zone.has_devices():
+        if self._expiry_at is None and self._zone.has_static_clients():
             self._expiry_at = now + EXPIRY_INTERVAL
         return self._report(now)
 
@@ -104,7 +104,7 @@ class DnsActor(Actor):
         deadlines = [server.next_deadline() for server in self._servers.values()]
         resolved = self._resolved if self._servers else None
         register_at = resolved.next_deadline(self.runtime.now()) if resolved is not None else None
-        short = self._short_names_at if resolved is not None and resolved.told else None
+        short = self._short_names_at if resolved is not None and resolved.is_registered else None
         report_at = self._reported_at + REPORT_INTERVAL if self._has_new_queries() else None
         others = (self._retry_at, self._expiry_at, register_at, short, report_at, *deadlines)
         return min((each for each in others if each is not None), default=None)
@@ -134,7 +134,7 @@ class DnsActor(Actor):
     def _register(self, now: float) -> None:
         """Tell systemd-resolved the address of this server, if it does not know it."""
         if self._resolved is not None and self._servers:
-            failed = self._resolved.look(str(next(iter(self._servers.values()))), now)
+            failed = self._resolved.poll_registration(str(next(iter(self._servers.values()))), now)
             if failed is not None:
                 self.runtime.log("warning", "could not register with systemd-resolved", problem=str(failed))
 
@@ -149,7 +149,7 @@ class DnsActor(Actor):
         if now >= self._short_names_at:
             self._short_names_at = now + SHORT_NAMES_INTERVAL
             labels = frozenset(label for label, _, _ in self._zone.host_entries())
-            self._zone.set_short_names(labels - self._short_names.known(labels, self._zone.meshes().keys(), now))
+            self._zone.set_short_names(labels - self._short_names.taken_names(labels, self._zone.meshes().keys(), now))
             self._short_names_version = self._zone.version
 
     def _has_new_queries(self) -> bool:

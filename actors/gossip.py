@@ -100,7 +100,7 @@ class GossipActor(Actor):
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
-        self._reached_hosts: dict[str, m.LinksMade] = {}
+        self._reached_hosts: dict[str, m.HostsReached] = {}
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
         self._listen_problem = ""
@@ -335,15 +335,15 @@ class GossipActor(Actor):
     def _remember_host(self, curve: bytes, endpoint: Endpoint) -> Iterable[Message]:
         """Remember the host at which a node was reached. WireGuard will look for the node there first."""
         for mesh in self._switchboard.meshes_of(curve):
-            before = self._reached_hosts.get(mesh, m.LinksMade(mesh, 0, frozenset()))
+            before = self._reached_hosts.get(mesh, m.HostsReached(mesh, 0, frozenset()))
             if endpoint.host not in before.hosts and len(before.hosts) < MAX_HOSTS:
-                self._reached_hosts[mesh] = m.LinksMade(mesh, before.version + 1, before.hosts | {endpoint.host})
+                self._reached_hosts[mesh] = m.HostsReached(mesh, before.version + 1, before.hosts | {endpoint.host})
                 yield self._reached_hosts[mesh]
 
     def _connect_failed(self, event: ConnectFailed, now: float) -> Iterable[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
-        self._resolver.ask_again(self._switchboard.endpoints_of(curve), now)
+        self._resolver.resolve_again(self._switchboard.endpoints_of(curve), now)
         silent, put_off = reason is Reason.UNREACHABLE, reason is Reason.HANDSHAKE_TIMEOUT
         meshes = self._switchboard.meshes_of(curve)
         failures = [m.LinkFailed(mesh, curve, endpoint, str(reason), silent, put_off) for mesh in meshes]

@@ -74,7 +74,7 @@ class HostsActor(Actor):
         self._write_at, self._earliest_write = now + CHECK_INTERVAL, now + MIN_WRITE_INTERVAL
         meshes = self._zone.meshes()
         names = without(_clashing(meshes), self._zone.host_entries())
-        taken = self._short_names.known([label for label, _, _ in names], meshes.keys(), now)
+        taken = self._short_names.taken_names([label for label, _, _ in names], meshes.keys(), now)
         try:
             if not self._file.write(names, meshes, taken, now):
                 self._write_at = self._earliest_write

@@ -62,11 +62,11 @@ class MeshEntry:
     ended: Ended | None = None
     """The reason to remember, if the mesh ended although nobody here asked for it."""
 
-    def announcement(self) -> m.MeshKnown:
+    def announcement(self) -> m.MeshAnnounced:
         """The state of the mesh, for the actors that display it."""
         restarting = self.phase is MeshPhase.RESTARTING
         joining = "joining" if self.origin is Origin.JOINED else "starting"
-        return m.MeshKnown(self.stored.id, self.stored.name, "restarting" if restarting else joining)
+        return m.MeshAnnounced(self.stored.id, self.stored.name, "restarting" if restarting else joining)
 
     def answer(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
         """Answer all requests that wait for the mesh."""

@@ -16,7 +16,7 @@ from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
 from actors.mesh_supervision import MeshSupervision
 from actors.meshes import MeshEntry, Meshes, MeshPhase
-from actors.reloading import SWITCHES, Reloading
+from actors.reloading import SWITCHES, ReloadHandler
 from actors.runtime import Runtime
 from actors.stop_order import stop_in_stages
 from actors.supervision import DAY, Supervisor
@@ -95,7 +95,7 @@ class Node(Actor):
         self._mesh_supervision = MeshSupervision(
             self._factory, self._supervisor, self._meshes, self._publish, runtime.wall
         )
-        self._reloading = Reloading(runtime, self._factory, self._supervisor, self._meshes, self._restart)
+        self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._meshes, self._restart)
         self._early_requests: list[m.Request] = []
         """Requests that came before the daemon was ready."""
         self._rejoin_requests: list[m.Request] = []
@@ -175,10 +175,10 @@ class Node(Actor):
             case m.Reload():
                 return self._reloading.reload(None, now)
             case m.Shutdown(stays):
-                if stays is m.Stays.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
+                if stays is m.Leftovers.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
                     # Hooks for the end have to run before the daemon ends, and they only run when the interfaces are
                     # removed.
-                    stays = m.Stays.NOTHING
+                    stays = m.Leftovers.NOTHING
                 return self._shut_down(None, now, stays)
         return []
 
@@ -356,12 +356,14 @@ class Node(Actor):
 
     # Ending.
 
-    def _shut_down(self, problem: Problem | None, now: float, stays: m.Stays = m.Stays.NOTHING) -> Iterable[Message]:
+    def _shut_down(
+        self, problem: Problem | None, now: float, stays: m.Leftovers = m.Leftovers.NOTHING
+    ) -> Iterable[Message]:
         if self._supervisor.is_shutting_down:
             return []
 
         def finish(_: float) -> Iterable[Message]:
-            if stays is m.Stays.TUNNELS and self._meshes:
+            if stays is m.Leftovers.TUNNELS and self._meshes:
                 self._factory.environment.remove_later()
             self._finished(problem)
             self.address.tell(m.Stop())

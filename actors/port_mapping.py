@@ -102,7 +102,7 @@ class PortMappingActor(Actor):
         def request() -> None:
             try:
                 endpoints = self._mappings.keep_open(wanted, beats)
-                self.address.tell(RouterAnswered(endpoints, self._mappings.next_deadline()))
+                self.address.tell(RouterAnswered(endpoints, self._mappings.seconds_until_check()))
             except LocalError as error:
                 self.address.tell(RouterAnswered({}, 0.0, error.problem))
 

@@ -12,8 +12,8 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.core import Message
-from smeg.edges.system.dialling import Dialling
 from smeg.edges.system.host_routes import reaches
+from smeg.edges.system.tcp_probe import TcpProbe
 from smeg.model.device import MARK
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
 from smeg.schedule import Schedule, act_until_settled
@@ -37,7 +37,7 @@ class ProberActor(Actor):
         super().__init__(runtime)
         self._targets = targets
         self._probing = Probing()
-        self._probe: Dialling | None = None
+        self._probe: TcpProbe | None = None
         self._probe_at = 0.0 if targets else None
         self._timeout_at = 0.0
         self._networks = frozenset(networks)
@@ -68,7 +68,7 @@ class ProberActor(Actor):
         if self._probe is not None:
             schedule.wake_at(now + POLL_EVERY)
         elif schedule.is_due(self._probe_at):
-            self._probe = Dialling(self._targets, MARK)
+            self._probe = TcpProbe(self._targets, MARK)
             self._probe_at, self._timeout_at = now + EVERY, now + TIMEOUT
         return out
 
@@ -85,7 +85,7 @@ class ProberActor(Actor):
             self.runtime.log("warning" if lost else "info", "networks without a route", networks=without)
         return [m.NetworksLost(self._version, lost)]
 
-    def _end_probe(self, probe: Dialling, now: float) -> list[Message]:
+    def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:
         probe.close()
         self._probe = None
         if not self._probing.attempted(probe.reached, now):

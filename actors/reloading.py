@@ -23,7 +23,7 @@ SWITCHES = ("exit", "share", "unshare", "ipv4")
 """The commands that change the configuration without its file: exits, shared networks and IPv4."""
 
 
-class Reloading:
+class ReloadHandler:
     """`restart_actor` starts an actor of the daemon again, if the configuration still wants it."""
 
     def __init__(

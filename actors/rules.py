@@ -22,7 +22,7 @@ from smeg.documents.signed_settings import newest
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.wireguard.rules_table import DryRunRulesTable, RulesTable
 from smeg.model.enforced_rules import SETTING, equal_but_for_reports
-from smeg.model.ipv4 import devices, network_of
+from smeg.model.ipv4 import network_of, static_client_network
 from smeg.model.members import Members
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import known_entities
@@ -173,7 +173,7 @@ class RulesActor(Actor):
         """The result is cached, because most changes of members and annexes do not affect it."""
         admin_documents = mesh.admin_documents.values()
         entities = known_entities(mesh.id, mesh.members, mesh.annexes, admin_documents, self.runtime.wall())
-        networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, devices(mesh.id)
+        networks = overlay_prefix(mesh.id), network_of(mesh.id, admin_documents).network, static_client_network(mesh.id)
         if mesh.inputs != (signed, entities, networks):
             mesh.inputs = signed, entities, networks
             mesh.targets = targets(signed.access(entities), self._own, networks)

@@ -42,7 +42,7 @@ def stop_in_stages(
     supervisor: Supervisor,
     meshes: Meshes,
     mesh_supervision: MeshSupervision,
-    stays: m.Stays,
+    stays: m.Leftovers,
     now: float,
     then: Callback,
 ) -> Iterable[Message]:
@@ -53,14 +53,14 @@ def stop_in_stages(
             return then(now)
         roles, timeout = STAGES[number]
         # Whether the actors of this stage remove what they hold outside the process.
-        releases = stays is m.Stays.NOTHING or (stays is m.Stays.TUNNELS and TUNNELS.isdisjoint(roles))
+        releases = stays is m.Leftovers.NOTHING or (stays is m.Leftovers.TUNNELS and TUNNELS.isdisjoint(roles))
         if releases and ActorKind.DEVICE in roles:
             for mesh in meshes:
                 mesh_supervision.start_cleaner(mesh)
         slots = [(role, mesh) for role in roles for mesh in ("", *meshes)]
         if releases:
             supervisor.tell(slots, m.Release())
-        if stays is not m.Stays.NOTHING:
+        if stays is not m.Leftovers.NOTHING:
             supervisor.tell([slot for slot in slots if slot[0] is ActorKind.HEARTBEAT], m.Restarting())
         return supervisor.stop(slots, now, lambda at: stop_stage(number + 1, at), timeout)
 

@@ -164,6 +164,7 @@ RENAMED_MODULES = {
     "smeg.device.nudges": "smeg.tunnels.handshakes",
     "smeg.device.path_size": "smeg.tunnels.path_size",
     "smeg.device.paths": "smeg.device.derived_paths",
+    "smeg.device.simulated": "smeg.device.interface_model",
     "smeg.documents.card": "smeg.documents.profile",
     "smeg.documents.rulings": "smeg.documents.admin_documents",
     "smeg.edges.disk.worked_endpoints": "smeg.edges.disk.mesh_folder",
@@ -173,9 +174,12 @@ RENAMED_MODULES = {
     "smeg.edges.gossip.own_places": "smeg.edges.gossip.proven_endpoints",
     "smeg.edges.gossip.waiting": "smeg.edges.gossip.socket_poller",
     "smeg.edges.system.address_watch": "smeg.edges.system.host_watch",
+    "smeg.edges.system.dialling": "smeg.edges.system.tcp_probe",
+    "smeg.edges.system.filter_keeper": "smeg.edges.system.forward_rules",
+    "smeg.edges.system.host": "smeg.edges.system.host_facts",
     "smeg.edges.system.knocks": "smeg.edges.system.udp_probes",
     "smeg.edges.system.links": "smeg.edges.system.interfaces",
-    "smeg.edges.system.networkd": "smeg.edges.system.host",
+    "smeg.edges.system.networkd": "smeg.edges.system.host_facts",
     "smeg.edges.system.open_files": "smeg.edges.system.own_process",
     "smeg.edges.system.program": "smeg.edges.system.standard_streams",
     "smeg.edges.system.resolved_links": "smeg.edges.system.resolved",
@@ -200,6 +204,8 @@ RENAMED_MODULES = {
     "smeg.local.standing": "smeg.local.membership_alarms",
     "smeg.local.static_clients": "smeg.local.static_client_host",
     "smeg.local.vouching": "smeg.local.static_client_host",
+    "smeg.model.gone": "smeg.model.former_members",
+    "smeg.model.paths": "smeg.model.advertised_routes",
     "smeg.paths.desk": "smeg.paths.context",
     "smeg.paths.dialling": "smeg.paths.direct_paths",
     "smeg.paths.key_letters": "smeg.paths.key_messages",
@@ -211,65 +217,58 @@ RENAMED_MODULES = {
 """Modules that got another name after release 2."""
 
 NAMES = {
-    "smeg.edges.wireguard.routes": "smeg.edges.wireguard.policy_routing",
-    "smeg.edges.wireguard.rtnetlink": "smeg.edges.wireguard.netlink_errors smeg.edges.wireguard.host_backend",
-    "scenarios.reports.run": "scenarios.playing.time_series",
-    "scenarios.simulated.gossip": "actors.beats",
-    "scenarios.real.hosts": "scenarios.real.namespaces",
-    "scenarios.script.values": "smeg.notation",
     "actors.daemon": "actors.config_file actors.program",
     "actors.device": "smeg.device.plan_throttle smeg.device.interface",
     "actors.gossip": "actors.outbox actors.own_addresses",
     "actors.node": "actors.mesh_supervision",
+    "scenarios.real.hosts": "scenarios.real.namespaces",
+    "scenarios.reports.run": "scenarios.playing.time_series",
+    "scenarios.script.values": "smeg.notation",
+    "scenarios.simulated.gossip": "actors.beats",
     "smeg.answers.dashboard": "smeg.answers.problems",
     "smeg.api.models": "smeg.api.bodies smeg.api.notations",
     "smeg.cli.program": "smeg.cli.settings",
     "smeg.device.relays": "smeg.device.hops",
-    "smeg.documents.records": "smeg.documents.removes",
     "smeg.documents.admin_documents": "smeg.documents.removes",
-    "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours smeg.membership.repair_rounds",
+    "smeg.documents.records": "smeg.documents.removes",
+    "smeg.edges.wireguard.routes": "smeg.edges.wireguard.policy_routing",
+    "smeg.edges.wireguard.rtnetlink": "smeg.edges.wireguard.netlink_errors smeg.edges.wireguard.host_backend",
     "smeg.liveness.core": "smeg.liveness.detection",
     "smeg.liveness.failure_detector": "smeg.liveness.beat",
     "smeg.local.core": "smeg.local.contacts smeg.local.leaving smeg.local.progress smeg.local.publishing",
+    "smeg.membership.core": "smeg.membership.introductions smeg.membership.rumours smeg.membership.repair_rounds",
 }
 """Modules from which some names have moved, and the modules where these names are now."""
 
 RENAMED = """
-    read_card=read_profile MAX_CARD=MAX_PROFILE
-    OwnStanding=MembershipAlarms Ended=MembershipEnded
-    Rule=RoutingRule Speaker=MemberAdvertisements heft=bridge_cost links=link_costs tie=tie_breaker
-    Site=HostSample Told=RunData Led=MeshSample Happened=EventSpan place=x_of
-    Account=SoakState Bounds=SoakLimits CarriedDevice=HandshakingInterface FailingDisk=MemoryDisk Gate=Firewall
-    Longest=PrefixTable Seen=DaemonView Shrinking=Shrinker mislead=install prove_writable=check_writable
-    story=header_comment
-    Accusing=Accusations ChosenEndpoints=MemberEndpoints
-    Act=PlannedAct Asked=DaemonParam Asking=Body Became=TranslatedKey Card=NodeProfile
-    Cast=ActorEnvironment Choice=RelayChoice Circle=Recipients Company=MemberDirectory Daemon=DaemonFacts
-    Deed=PlannedAct Deeds=SimulatedActions Desk=PathContext Dialling=DirectPaths Doubt=Isolation ENOUGH=ENOUGH_CONTACTS
-    Edge=WatchedMember Evictions=EvictionChecks FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects Finding=Dialability
-    Handshake=PeerStats HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter
-    LEAVE_LINGER=LINGER_AFTER_LEAVE Lack=NoKeyReason LastResort=TcpFallback Letter=PathMessage Line=ConnectionTarget
-    Links=RouteSocket Links=LocalNetworks MAX_PRESENTED=MAX_INTRODUCTION_ITEMS MAX_WAYS=MAX_PATHS
+    Account=SoakState Act=PlannedAct Agreed=ReplicasCompared Asking=Body Became=TranslatedKey Bounds=SoakLimits
+    Card=NodeProfile Cast=ActorEnvironment Choice=RelayChoice ChosenEndpoints=MemberEndpoints Circle=Recipients
+    Company=MemberDirectory Daemon=DaemonFacts Deed=PlannedAct Deeds=SimulatedActions Desk=PathContext
+    Detected=DetectionTimes DeviceHost=HostForwarding Dialling=DirectPaths Dialling=TcpProbe Doubt=Isolation
+    ENOUGH=ENOUGH_CONTACTS Edge=WatchedMember Ended=MembershipEnded FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects
+    Finding=Dialability Gone=FormerMembers HandshakesSeen=PeerStatsRead Happened=EventSpan
+    HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter LEAVE_LINGER=LINGER_AFTER_LEAVE
+    LastResort=TcpFallback Led=MeshSample Letter=PathMessage Line=ConnectionTarget Links=LocalNetworks Links=RouteSocket
+    Longest=PrefixTable MAX_CARD=MAX_PROFILE MAX_PATHS=MAX_ROUTE_BYTES MAX_WAYS=MAX_ROUTE_BYTES
     MOST_JOINED=MAX_PER_CHANGE MOST_REASONS=MAX_LABEL_VALUES MOST_ROUTES=MAX_PER_CHANGE Measuring=PathMeter
-    Neighbours=MemberDirectory Notary=Verifier Offer=ActiveCode Offer=Advertisement Offers=ActiveCodes
+    MeshKnown=MeshAnnounced MeshPath=AdvertisedRoute Neighbours=MemberDirectory Notary=Verifier Offer=Advertisement
     Offers=Advertisements OffersChanged=AdvertisementsChanged OwnCarrier=OwnRelay OwnOffers=OwnAnnexes
-    Pair=Detour Papers=Certificates Passports=ForeignMembers PathsLeft=PathsInherited Player=SimulatedHost
-    Pool=CertificateStore PresharedKeys=KeyNegotiator Question=KeyRequest Question=PendingRequest RealDeeds=RealActions
-    RealTraffic=Traffic Reloading=ConfigUpdater Role=ActorKind STANDING=ROUTE_ALARMS Settings=CliSettings
-    ShakeHands=RestartTunnel SimulatedTraffic=Traffic Standing=CertifiedNode Standing=HostState Taken=IntakeResult
-    Target=InterfacePlanner Trials=EndpointTrials Truth=GroundTruth Tunnel=DirectPath Tunnels=ClientRelays
-    Verdicts=MemberStates WINDOW=BATCH_TIME Watch=FailureDetector Way=MeshPath Way=PacketPath Wish=RoleSetting
-    Words=KeyMessage Wrong=ReportMistake answers=other_port_answers beside=open_port beside=second_interface
-    best_place=easiest_endpoint cancelled_at=cancellation_key check_offer=check_advertisement fetch=fetch_token
-    find_fate=effects_of_evicting find_places=find_memberships following=admitted_below found=create_mesh
-    hosted=admitted_by in_order=candidate_endpoints is_paper=is_certificate is_predecessors=is_predecessor_file
-    knock=send_from_other_port machine=machine_format may_offer=may_advertise offer=offer_token offered=advertised
-    offered_prefix=advertised_prefix offers=advertisements own_places=own_endpoints pack_ways=pack_paths
-    papers=certificates place=endpoint place=name_and_protocol places=dial_endpoints places=direct_endpoints
-    places=ipv6_numbers places=memberships places=ring_positions proven=verify_admission put_back=restore_archive
-    read_offer=read_advertisement said=sorted_annexes said_by=contents_of seal_way=seal_path tell=print_labelled
-    told=history_as_json told_plainly=plain_errors trouble=problem_of unite=deduplicate unpack_ways=unpack_paths
-    verified=verify_history whole=integer_argument
+    OwnStanding=MembershipAlarms Pair=Detour Papers=Certificates Papers=MeshDocuments Passports=ForeignMembers
+    Player=SimulatedHost Pool=CertificateStore Question=PendingRequest RealDeeds=RealActions RealTraffic=Traffic
+    Reloading=ConfigUpdater Rule=RoutingRule STANDING=ROUTE_ALARMS Seen=DaemonView Settings=CliSettings
+    Shrinking=Shrinker Simulated=InterfaceModel SimulatedTraffic=Traffic Site=HostSample Speaker=MemberAdvertisements
+    Standing=CertifiedNode Standing=HostState StaticsServed=StaticClientsServed Taken=CandidateRoute Taken=IntakeResult
+    Target=InterfacePlanner Told=RunData Truth=GroundTruth Tunnels=ClientRelays Verdicts=MemberStates WINDOW=BATCH_TIME
+    Watch=FailureDetector Way=AdvertisedRoute Way=PacketPath Wish=RoleSetting Words=KeyMessage Wrong=ReportMistake
+    cancelled_at=cancellation_key find_places=find_memberships following=admitted_below found=create_mesh
+    heft=bridge_cost hosted=admitted_by in_order=with_sorted_prefixes is_paper=is_certificate
+    is_predecessors=is_predecessor_file left_paths=inherited_paths links=link_costs may_offer=may_advertise
+    mislead=install offered=advertised offered_prefix=advertised_prefix pack_paths=pack_routes pack_ways=pack_routes
+    papers=certificates paths=derive_paths place=x_of places=ipv6_numbers places=memberships places=ring_positions
+    prove_writable=check_writable proven=verify_admission read_card=read_profile read_offer=read_advertisement
+    said_by=contents_of seal_path=sign_route seal_way=sign_route story=header_comment tie=tie_breaker
+    told_plainly=plain_errors trouble=problem_of tunnels=relays_of unpack_paths=unpack_routes unpack_ways=unpack_routes
+    wanted=desired_state whole=integer_argument
 """
 """Renamed names within modules, `old=new`."""
 

@@ -296,13 +296,13 @@ class Checks:
 
     def _reachable(self, check: e.Reachable) -> str:
         pairs = self._running_pairs(check)
-        paths = zip(pairs, self.stage.ways(pairs), strict=True)
+        paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
         wrong = [_lost(pair, path) for pair, path in paths if not path.arrived]
         return _summary(wrong) if pairs else "no two of these hosts are running"
 
     def _unreachable(self, check: e.Unreachable) -> str:
         pairs = self._stable_pairs(check, self.chooser.stable_hosts(check.hosts), self.chooser.stable_hosts(check.to))
-        paths = zip(pairs, self.stage.ways(pairs), strict=True)
+        paths = zip(pairs, self.stage.ping_pairs(pairs), strict=True)
         wrong = [f"{one} reaches {to} by {' '.join(path.hosts)}" for (one, to), path in paths if path.arrived]
         return _summary(wrong) if pairs else NOBODY
 

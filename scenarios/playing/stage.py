@@ -124,7 +124,7 @@ class Stage(Protocol):
     def relay(self, client: str) -> str | None:
         """The peer through which a client is reached, as the client itself sees it."""
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
+    def ping_pairs(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The paths of packets between these pairs of hosts, all at the same time. Hosts between the ends may be left
         out."""
 

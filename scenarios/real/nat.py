@@ -73,9 +73,9 @@ class Nat:
                 raise
             what = f"this kernel translates no addresses: {error.stderr.strip()[:200]}"
             raise LocalError("no-nat", what, "as root: modprobe nft_masq; or do without a NAT") from error
-        self.take_in(host)
+        self.add_host(host)
 
-    def take_in(self, host: Host) -> None:
+    def add_host(self, host: Host) -> None:
         """Put another host behind this NAT."""
         self._world.run(("ip", "link", "set", host.link, "master", self._lan)).check_returncode()
         for argv in (

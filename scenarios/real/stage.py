@@ -120,7 +120,7 @@ class RealStage:
             shared = next((one.nat for one in self.hosts.values() if one.group is group and one.nat), None)
             if group.nat and group.lan == "shared" and shared is not None:
                 host.nat = shared
-                shared.take_in(host.host)
+                shared.add_host(host.host)
             elif group.nat:
                 host.nat = Nat(world, host.host, f"nat{number}", number, group.ports == "kept")
             bridge = {"advertiseRoutes": True} if group.name in self._script.bridges else {}
@@ -251,7 +251,7 @@ class RealStage:
         self._update_addresses()
         return self.packets.trace([(sender, self.packets.address(sender, to)) for sender, to in pairs])
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
+    def ping_pairs(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         self._update_addresses()
         return self.packets.deliver(pairs)
 

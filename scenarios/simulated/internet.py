@@ -20,7 +20,7 @@ from smeg.tunnels.underlay import WireGuardPort
 
 MAPPING_TIMEOUT = 120.0
 """seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""
-KNOCKS_FROM = 61000
+UDP_TEST_PORT = 61000
 """The port from which hosts are asked whether UDP gets through, if it is not WireGuard's."""
 FIRST_RANDOM_PORT = 32768
 """The first port that a NAT uses if it does not keep a host's own."""
@@ -32,17 +32,17 @@ HOMES = 3
 class Firewall:
     """Lets in only answers."""
 
-    asked: dict[tuple[int, Endpoint], float] = field(default_factory=dict)
+    last_packet_at: dict[tuple[int, Endpoint], float] = field(default_factory=dict)
     """By outer port and remote endpoint: when a packet last passed."""
 
     def let_out(self, port: int, remote: Endpoint, now: float) -> None:
-        self.asked[port, remote] = now
+        self.last_packet_at[port, remote] = now
 
     def lets_in(self, port: int, remote: Endpoint, now: float) -> bool:
         """Whether a packet gets in. If it does, the path stays open."""
-        if now - self.asked.get((port, remote), -MAPPING_TIMEOUT) >= MAPPING_TIMEOUT:
+        if now - self.last_packet_at.get((port, remote), -MAPPING_TIMEOUT) >= MAPPING_TIMEOUT:
             return False
-        self.asked[port, remote] = now
+        self.last_packet_at[port, remote] = now
         return True
 
 
@@ -72,7 +72,7 @@ class Nat(Firewall):
     def forget(self) -> None:
         """Give the NAT another address, and forget all mappings."""
         self.outside = str(IPv4Address(self.outside) + 2**16)
-        for known in (self.asked, self.ports, self.holders):
+        for known in (self.last_packet_at, self.ports, self.holders):
             known.clear()
 
 
@@ -243,7 +243,7 @@ class InternetUnderlay(LiteralUnderlay):
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         for endpoint in endpoints:
-            self._answers += self._internet.answers(self._site.name, KNOCKS_FROM, packet, endpoint)
+            self._answers += self._internet.answers(self._site.name, UDP_TEST_PORT, packet, endpoint)
 
     def open_port(self, port: int) -> WireGuardPort:
         return SimulatedPort(self._site.name, port, self._internet)

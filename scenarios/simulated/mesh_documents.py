@@ -27,7 +27,7 @@ AGE = 24 * 3600
 LIFETIME = 300 * 24 * 3600
 
 
-class Papers:
+class MeshDocuments:
     """The documents of a mesh that this identity founded `AGE` ago, and that has room for so many members.
 
     `wall` is the present time in seconds since 1970. `entropy` returns so many random bytes. `trusted` members may

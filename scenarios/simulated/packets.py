@@ -28,7 +28,7 @@ class End(StrEnum):
     NO_TUNNEL = "no tunnel"
     NOBODY_THERE = "there is no host at its endpoint"
     DEAD = "dead"
-    NOT_TAKEN = "not taken"
+    NOT_ACCEPTED = "not taken"
     """A host got it from a tunnel from which it does not accept this source address."""
     LOOP = "loop"
 
@@ -183,7 +183,7 @@ class Packets:
                 return ended(End.DEAD)
             expected = self._interface(following, mesh).allowed.find(origin)
             if expected is None or expected[1] != own.public_key:
-                return ended(End.NOT_TAKEN)
+                return ended(End.NOT_ACCEPTED)
             at = following
 
     def _relayed(self, at: str, mesh: str, sender: bytes, to: bytes) -> WgPeer | None:

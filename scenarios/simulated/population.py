@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from actors.virtual import WALL_START
-from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, Papers
+from scenarios.simulated.mesh_documents import GOSSIP_PORT, WIREGUARD_PORT, MeshDocuments
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
@@ -36,7 +36,7 @@ def populate(
     """
     first, *others = hosts
     outside = set(clients)
-    signer = Papers(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
+    signer = MeshDocuments(name, first.identity, first.curve, len(hosts), WALL_START, first.runtime.entropy, trusted)
     founded = signer.mesh
     rings = Rings.of(tuple(sorted(host.key for host in hosts if host not in outside)))
     documents = [*signer.shared, *signer.confirm(host.key for host in others)]

@@ -184,7 +184,7 @@ class SimulatedHost(Host):
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
         self.disk, self.has_documents = other.disk.copy(), other.has_documents
-        self.called, self.arguments = other.called, other.arguments
+        self.configured_name, self.arguments = other.configured_name, other.arguments
         self.world.network.share_key(self.station, other.station.curve)
 
     def move(self) -> None:
@@ -250,7 +250,7 @@ class SimulatedHost(Host):
             self._paths[mesh] = {row["name"]: row["path"] for row in self.dashboard.members(mesh)["members"]}
         return self._paths[mesh]
 
-    def hear(self, message: Message) -> None:
+    def on_message(self, message: Message) -> None:
         self._observe(self, message)
         if self.internet is not None and not isinstance(message, m.Reply):
             self.dashboard.update(message)
@@ -262,7 +262,7 @@ class SimulatedHost(Host):
                 self.mesh_views.setdefault(mesh, MeshReports()).members = message.members
             case m.LivenessChanged(mesh):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
-                view.silent, view.pruned, view.leader = message.silent, message.pruned, message.leader
+                view.silent, view.pruned, view.leader = message.offline, message.pruned, message.leader
             case m.DeviceReady(mesh, interface):
                 self._interface_names[mesh] = interface
             case m.MeshStopped(mesh):

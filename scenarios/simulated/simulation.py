@@ -38,7 +38,7 @@ class Host:
         self.world = world
         self.number = number
         self.name = name or f"host{number}"
-        self.called = self.name
+        self.configured_name = self.name
         """The name in its configuration."""
         self.address = f"10.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
         self.replies: dict[int, m.Reply] = {}
@@ -71,7 +71,7 @@ class Host:
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
         return ActorEnvironment(
-            Settings(self.called, **settings),
+            Settings(self.configured_name, **settings),
             lambda: self.disk,
             self._gossip,
             self._console,
@@ -93,10 +93,10 @@ class Host:
         console = Console(self._runtime, self)
         self.console = console.address
         own, settings = node_key(keys.identity), self._settings
-        self.dashboard = Dashboard(own, self.called, self._runtime.now(), settings.routes, settings.keepalive)
+        self.dashboard = Dashboard(own, self.configured_name, self._runtime.now(), settings.routes, settings.keepalive)
         return console
 
-    def hear(self, message: Message) -> None:
+    def on_message(self, message: Message) -> None:
         """Handles a message to the console."""
         if isinstance(message, m.Reply):
             self.replies[message.ticket] = message

@@ -58,18 +58,18 @@ class SimulatedStage:
         self.world = World(seed, 0, handshake_interval=HANDSHAKE_INTERVAL if with_nats else 0.0)
         runtime, network = self.world.runtime, self.world.network
         runtime.tracing, network.recorder = False, self._sent
-        self.players = {
+        self.hosts = {
             name: SimulatedHost(self.world, number, name, self._observe, self._interface if with_interfaces else None)
             for number, name in enumerate(self._groups, 1)
         }
-        self._names = {host.key: name for name, host in self.players.items()}
+        self._names = {host.key: name for name, host in self.hosts.items()}
         self.tunnels = self._build_networks() if with_nats else Tunnels(network)
-        self._tracer = Tracer(self.players, network, self.tunnels)
+        self._tracer = Tracer(self.hosts, network, self.tunnels)
         self.internet = self._tracer.internet
         self.traffic = Traffic(
             self._tracer.exchange, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: self.now
         )
-        self._actions = SimulatedActions(self.players, network, self._tracer)
+        self._actions = SimulatedActions(self.hosts, network, self._tracer)
         self._commands = MeshCommands(script, nodes, self, dict.fromkeys(self._groups, "peer"))
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
@@ -83,7 +83,7 @@ class SimulatedStage:
     def _build_networks(self) -> WireGuard:
         runtime, network, sites = self.world.runtime, self.world.network, make_sites(self._groups)
         internet = Internet(lambda: runtime.time, network.connects, sites, network.tcp)
-        for host in self.players.values():
+        for host in self.hosts.values():
             host.attach(internet)
         network.separate((one, other) for one, other in combinations(sites, 2) if not sites[one].meets(sites[other]))
         return WireGuard(runtime, internet)
@@ -104,7 +104,7 @@ class SimulatedStage:
         default = any(DEFAULT in group.advertises for group in self._script.hosts)
         settings = {SETTINGS[key]: value for key, value in self._script.settings.items()}
         for name, group in self._groups.items():
-            host = self.players[name]
+            host = self.hosts[name]
             host.has_documents = group.begins is not Begins.OUTSIDE
             host.has_rules = self._script.uses(a.Rules)
             host.is_later_version = group.speaks == "later"
@@ -129,7 +129,7 @@ class SimulatedStage:
 
     def _make_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {
-            self.players[name]: self._groups[name] for name in self._script.first_members(mesh, self._nodes)
+            self.hosts[name]: self._groups[name] for name in self._script.first_members(mesh, self._nodes)
         }
         clients = [host for host, group in groups.items() if group.role == "client"]
         certified = {host: ceil(group.certified + self._warm_up) for host, group in groups.items() if group.certified}
@@ -138,8 +138,8 @@ class SimulatedStage:
         self._mesh_names[self.ids[mesh]] = mesh
 
     def _is_idle(self) -> bool:
-        off = {self.players[name].key for name, group in self._groups.items() if group.begins is Begins.OFF}
-        for name, host in self.players.items():
+        off = {self.hosts[name].key for name, group in self._groups.items() if group.begins is Begins.OFF}
+        for name, host in self.hosts.items():
             for mesh in self._script.meshes_of(self._groups[name]) if host.key not in off else ():
                 view = self._reports(name, mesh)
                 if view.leader is None or view.silent - self._without_common_family(host) != off & view.members.keys():
@@ -150,7 +150,7 @@ class SimulatedStage:
         """The hosts that have no address family in common with this one. A client thinks that their daemons are
         down."""
         apart = self.world.network.apart
-        return frozenset(self.players[other].key for one, other in apart if one == host.name)
+        return frozenset(self.hosts[other].key for one, other in apart if one == host.name)
 
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if an actor fails by itself."""
@@ -165,7 +165,7 @@ class SimulatedStage:
     def do(self, act: PlannedAct) -> None:
         self._add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
         for name in act.hosts if isinstance(act.action, a.Leave | a.Evict) else ():
-            self.players[name].has_documents = False
+            self.hosts[name].has_documents = False
         (self._commands if isinstance(act.action, COMMAND_VERBS) else self._actions).do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
@@ -177,7 +177,7 @@ class SimulatedStage:
 
         if "mesh" in arguments:
             arguments["mesh"] = self.ids[arguments["mesh"]]
-        self.players[host].request(answered, command, **arguments)
+        self.hosts[host].request(answered, command, **arguments)
 
     def noticed(self, host: str, what: str) -> None:
         self._observer.noticed(host, what)
@@ -190,7 +190,7 @@ class SimulatedStage:
     def _sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)
         if source in self._tunnel_clients:
-            self.players[source].dial(self.players[target])
+            self.hosts[source].dial(self.hosts[target])
 
     def _add_to_trace(self, *words: str) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {' '.join(words)}\n".encode())
@@ -209,7 +209,7 @@ class SimulatedStage:
                         self.noticed(host.name, f"{actor.name.split('@')[0]} {actor.state}")
 
     def _liveness_changed(self, host: str, before: MeshReports, now: m.LivenessChanged) -> None:
-        changes = now.silent - before.silent, before.silent - now.silent, now.pruned - before.pruned
+        changes = now.offline - before.silent, before.silent - now.offline, now.pruned - before.pruned
         if any(changes):
             gone, back, pruned = (tuple(sorted(self._names[key] for key in keys)) for keys in changes)
             mesh = self._mesh_names[now.mesh]
@@ -230,10 +230,10 @@ class SimulatedStage:
     # Observations.
 
     def _reports(self, host: str, mesh: str) -> MeshReports:
-        return self.players[host].mesh_views.get(self.ids[mesh]) or MeshReports()
+        return self.hosts[host].mesh_views.get(self.ids[mesh]) or MeshReports()
 
     def seen(self, host: str, mesh: str) -> DaemonView | None:
-        reports, ledger = self.players[host].mesh_views.get(self.ids[mesh]), self.ledger(host, mesh)
+        reports, ledger = self.hosts[host].mesh_views.get(self.ids[mesh]), self.ledger(host, mesh)
         if reports is None or ledger is None:
             return None
         leader = self._names.get(reports.leader) if reports.leader is not None else None
@@ -248,7 +248,7 @@ class SimulatedStage:
 
     def ledger(self, host: str, mesh: str) -> Ledger | None:
         """None unless the daemon is up and in this mesh."""
-        actors = self.players[host].actors(ActorKind.MEMBERSHIP) if self.players[host].console is not None else ()
+        actors = self.hosts[host].actors(ActorKind.MEMBERSHIP) if self.hosts[host].console is not None else ()
         core = next((getattr(actor, "core", None) for actor in actors if actor.mesh == self.ids[mesh]), None)
         return core.ledger if isinstance(core, Membership) else None
 
@@ -256,45 +256,43 @@ class SimulatedStage:
         return {self._names[key]: str(member.address) for key, member in self._reports(host, mesh).members.items()}
 
     def is_member(self, host: str, mesh: str, name: str) -> bool:
-        return self.players[name].key in self._reports(host, mesh).members
+        return self.hosts[name].key in self._reports(host, mesh).members
 
     def succession(self, mesh: str) -> tuple[str, ...]:
-        tables = (
-            self._reports(host, mesh).members for host in (self._script.founders(self._nodes)[mesh], *self.players)
-        )
+        tables = (self._reports(host, mesh).members for host in (self._script.founders(self._nodes)[mesh], *self.hosts))
         names = (self._names[key] for key in sorted(next(filter(None, tables), ())))
         return tuple(name for name in names if self._groups[name].role == "peer")
 
     def relay(self, client: str) -> str | None:
-        for reports in self.players[client].mesh_views.values():
-            member = reports.members.get(self.players[client].key)
+        for reports in self.hosts[client].mesh_views.values():
+            member = reports.members.get(self.hosts[client].key)
             if member is not None and member.record.via:
                 return self._names[member.record.via[0]]
         return None
 
-    def ways(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
+    def ping_pairs(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
         return [self._tracer.ping(*pair) for pair in pairs]
 
     def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
-        return self.ways(pairs)
+        return self.ping_pairs(pairs)
 
     def path(self, sender: str, to: str) -> str:
-        return self.players[sender].paths(self._tracer.shared_meshes(sender, to)[0]).get(to, "none")
+        return self.hosts[sender].paths(self._tracer.shared_meshes(sender, to)[0]).get(to, "none")
 
     def trace_to_prefix(self, senders: Sequence[str], prefix: IPv6Network) -> list[PacketPath]:
         return [self._tracer.ping_prefix(sender, prefix) for sender in senders]
 
     def interfaces(self, host: str) -> int:
-        return sum(interface.up for interface in self.players[host].interfaces)
+        return sum(interface.up for interface in self.hosts[host].interfaces)
 
     def deepest_queue(self) -> int:
-        return max(host.deepest_queue() for host in self.players.values())
+        return max(host.deepest_queue() for host in self.hosts.values())
 
     def largest_memory(self) -> float | None:
         return None
 
     def sent(self) -> dict[str, tuple[int, int]]:
-        stations = {name: host.station for name, host in self.players.items()}
+        stations = {name: host.station for name, host in self.hosts.items()}
         return {name: (station.messages, station.volume) for name, station in stations.items()}
 
     def marks(self) -> tuple[str, ...]:

@@ -28,7 +28,7 @@ from smeg.tunnels.underlay import WireGuardPort
 class Listener(Protocol):
     """Gets the messages to a console."""
 
-    def hear(self, message: Message) -> None: ...
+    def on_message(self, message: Message) -> None: ...
 
 
 class Console(Actor):
@@ -46,7 +46,7 @@ class Console(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if isinstance(message, m.Request):
             return [message]
-        self._listener.hear(message)
+        self._listener.on_message(message)
         return ()
 
 
@@ -168,13 +168,13 @@ class NoPort:
     opened = True
     descriptors = ()
 
-    def take(self, sessions: Collection[int]) -> None:
+    def receive_sessions(self, sessions: Collection[int]) -> None:
         pass
 
-    def speed_up(self, flows: Collection[Flow]) -> None:
+    def offload(self, flows: Collection[Flow]) -> None:
         pass
 
-    def left(self) -> Collection[Flow]:
+    def offloaded_flows(self) -> Collection[Flow]:
         return ()
 
     def forget(self) -> None:
@@ -197,7 +197,7 @@ class LiteralUnderlay:
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         return endpoints
 
-    def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         pass
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:

@@ -99,7 +99,7 @@ class Tracer:
             for number, (here, there) in enumerate(pairwise(hosts), 1):
                 if not self._network.connects(here, there):
                     return PacketPath(hosts[:number], False, f"lost between {here} and {there}")
-        if walk.end in (End.DEAD, End.NOT_TAKEN):
+        if walk.end in (End.DEAD, End.NOT_ACCEPTED):
             return PacketPath(hosts[:-1], False, f"{walk.end.value} at {hosts[-1]}")
         return PacketPath(hosts, walk.end is End.ARRIVED, walk.end.value)
 

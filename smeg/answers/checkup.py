@@ -36,7 +36,9 @@ def findings(facts: Facts, config: Config) -> list[Finding]:
 
 def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None:
-        error = facts.silent or Problem("daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`")
+        error = facts.daemon_error or Problem(
+            "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
+        )
         yield Finding("daemon", State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
@@ -116,7 +118,9 @@ def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("forwarding", State.GOOD, "a client does not forward packets")
     elif facts.forwarding:
         yield Finding("forwarding", State.GOOD, "this host forwards IPv6 packets")
-    elif config.forwarding == "host" or (config.forwarding == "mesh" and facts.forced and not advertises):
+    elif config.forwarding == "host" or (
+        config.forwarding == "mesh" and facts.can_forward_per_interface and not advertises
+    ):
         yield Finding("forwarding", State.GOOD, "smeg-node turns it on when another member needs it")
     else:
         bridge = config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values())
@@ -224,11 +228,13 @@ def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.names and not any(facts.names.values()):
         yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.names))}")
     served = " and ".join(facts.daemon.serves) if facts.daemon is not None else ""
-    if facts.unasked:
-        message = f"smeg-node serves names at {served}, but the resolver of this host does not ask it: {facts.unasked}"
+    if facts.resolver_error:
+        message = (
+            f"smeg-node serves names at {served}, but the resolver of this host does not ask it: {facts.resolver_error}"
+        )
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
-    elif facts.unasked is not None:
+    elif facts.resolver_error is not None:
         yield Finding("dns", State.GOOD, f"the resolver of this host asks smeg-node at {served} for names in meshes")
 
 

@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 
 
 def convergence(view: MeshView, own: NodeKey) -> dict[str, Any]:
-    silent = view.liveness.silent if view.liveness is not None else frozenset()
+    silent = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in silent}
     agreed = view.agreed
     watched = (agreed.agreeing | agreed.others) & alive if agreed is not None else frozenset()

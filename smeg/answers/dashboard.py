@@ -39,7 +39,7 @@ STATES = ("alive", "daemon-down", "pruned", "quarantined")
 
 
 class Dashboard:
-    """A mesh is known from `MeshKnown` until `MeshStopped`."""
+    """A mesh is known from `MeshAnnounced` until `MeshStopped`."""
 
     def __init__(
         self, node: NodeKey, name: str, started: float, policy: RoutePolicy, keepalive: int, run: str = ""
@@ -70,7 +70,7 @@ class Dashboard:
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
         match message:
-            case m.MeshKnown():
+            case m.MeshAnnounced():
                 self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self._node)
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)

@@ -8,8 +8,8 @@ from typing import Any
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
+from smeg.model.advertised_routes import may_advertise
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.paths import may_advertise
 from smeg.model.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 

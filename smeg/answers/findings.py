@@ -109,7 +109,7 @@ class Facts:
     ipv6: bool
     ipv6_disabled: bool
     forwarding: bool
-    forced: bool
+    can_forward_per_interface: bool
     """Whether the kernel can turn on forwarding for a single interface."""
     listening: Mapping[tuple[str, int], str] = field(default_factory=dict)
     """The reason why each protocol and port cannot be bound. Empty if it can."""
@@ -137,16 +137,16 @@ class Facts:
     """The reasons why firewalls could not be read. Mostly a permission is missing."""
     names: Mapping[str, str] = field(default_factory=dict)
     """For each host name in an endpoint, the reason why it cannot be resolved. Empty if it can."""
-    unasked: str | None = None
+    resolver_error: str | None = None
     """The reason why this host's resolver does not ask the daemon for names. Empty if it does, None if the daemon
     serves none."""
     code_port: int = 0
     """The TCP port at which others can use a short code of this host. 0 if there is none."""
     daemon: DaemonFacts | None = None
-    silent: Problem | None = None
+    daemon_error: Problem | None = None
     """The reason why no daemon answers, if none does."""
 
     @property
     def access_denied(self) -> bool:
         """Whether a daemon may be running that this user is not allowed to ask."""
-        return self.silent is not None and self.silent.code == "no-permission"
+        return self.daemon_error is not None and self.daemon_error.code == "no-permission"

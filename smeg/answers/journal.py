@@ -101,7 +101,7 @@ class Journal:
 
     def _events_of(self, message: Message, view: MeshView | None) -> Iterator[Event]:
         match message:
-            case m.MeshKnown() if view is None:
+            case m.MeshAnnounced() if view is None:
                 yield Event("mesh-known", message.name, text=f"the mesh is {message.state}")
             case m.MeshStarted():
                 yield Event("mesh-works", message.name, text=f"this node has the address {message.address}")

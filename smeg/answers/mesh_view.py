@@ -23,7 +23,7 @@ from smeg.local.authority import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, Quality
-from smeg.model.gone import Gone
+from smeg.model.former_members import FormerMembers
 from smeg.model.ipv4 import MeshNetwork, network_of
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient, static_clients
@@ -56,7 +56,7 @@ class MeshView:
     admitted: m.Admitted | None = None
     digest: bytes = b""
     """The digest of the replica."""
-    agreed: m.Agreed | None = None
+    agreed: m.ReplicasCompared | None = None
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
     plan: DeviceState | None = None
@@ -76,7 +76,7 @@ class MeshView:
     small_udp_only: frozenset[NodeKey] = frozenset()
     """The members that are reached over TCP, because only small packets get through by UDP."""
     history: PathHistory = field(default_factory=PathHistory)
-    gone: Gone = field(default_factory=Gone)
+    gone: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys("", 0))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
     """The endpoints at which short codes of members were answered, by CURVE key."""
@@ -87,13 +87,13 @@ class MeshView:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970."""
         self.history.update(message, wall)
         match message:
-            case m.MeshKnown():
+            case m.MeshAnnounced():
                 self.phase, self.device_reported = message.state, False
             case m.MeshStarted():
                 self.started = message
                 self.phase, self.address, self.interface = "started", message.address, message.interface
             case m.MembersChanged():
-                self.gone.see(self.table, message.gone)
+                self.gone.remember(self.table, message.gone)
                 self.members = message
                 own = message.members.get(node)
                 self.is_member = own is not None
@@ -114,19 +114,19 @@ class MeshView:
                 self.role_reason = message.why
             case m.RootChanged():
                 self.digest = message.root
-            case m.Agreed():
+            case m.ReplicasCompared():
                 self.agreed = message
             case m.EpochSeen():
                 self.epoch = message.epoch
             case m.DeviceReady():
                 self.interface, self.backend = message.interface, message.backend
-                self.busy_port = message.taken
+                self.busy_port = message.occupied_port
             case m.DeviceApplied():
                 self.plan, self.device_reported = message.plan, True
             case m.DeviceFailed():
                 self.device_reported = True
-            case m.HandshakesSeen():
-                self.handshakes = dict(message.handshakes)
+            case m.PeerStatsRead():
+                self.handshakes = dict(message.stats)
             case m.TunnelsSeen():
                 self.silent_tunnels = message.silent
             case m.PathsChanged():

@@ -60,7 +60,7 @@ class MeshCounters:
         match message:
             case m.LivenessChanged() if view.liveness is not None and message.leader != view.liveness.leader:
                 self.leader_changes += 1
-            case m.Detected():
+            case m.DetectionTimes():
                 for seconds in message.after:
                     self.latency.observe(seconds)
             case m.RoutesChanged() if view.routes is not None and message.routes != view.routes.routes:
@@ -69,8 +69,8 @@ class MeshCounters:
                 self.operations = message.operations
             case m.DeviceFailed():
                 self.device_failures += 1
-            case m.HandshakesSeen():
-                self._count_traffic(message.handshakes, view.handshakes)
+            case m.PeerStatsRead():
+                self._count_traffic(message.stats, view.handshakes)
 
     def _count_traffic(self, new: Mapping[bytes, PeerStats], old: Mapping[bytes, PeerStats]) -> None:
         """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""

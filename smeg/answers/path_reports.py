@@ -14,7 +14,7 @@ from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_history import Path
 from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.core import Message
-from smeg.device.derived_paths import paths
+from smeg.device.derived_paths import derive_paths
 from smeg.device.hops import Hops
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
@@ -130,7 +130,7 @@ class PathReport:
         if own is None:
             return None
         silent = view.silent_tunnels.keys() - self._over_tcp
-        return paths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down)
+        return derive_paths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down)
 
     def _has_tunnel(self, member: NodeKey) -> bool:
         """Whether this node has a tunnel with the member itself, whoever relays it."""
@@ -193,8 +193,8 @@ class PathReport:
 
 def affects_paths(message: Message, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
-    if isinstance(message, m.HandshakesSeen):
-        return _reached_endpoints(message.handshakes) != _reached_endpoints(view.handshakes)
+    if isinstance(message, m.PeerStatsRead):
+        return _reached_endpoints(message.stats) != _reached_endpoints(view.handshakes)
     return isinstance(message, m.TunnelsSeen | m.PathsChanged | m.TcpTunnels)
 
 

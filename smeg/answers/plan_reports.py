@@ -8,7 +8,7 @@ from typing import Any
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
-from smeg.device.desired_state import View, wanted
+from smeg.device.desired_state import View, desired_state
 from smeg.device.plan import difference
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
@@ -71,7 +71,7 @@ def changes(
         peers = ((member, applied.peers.get(member.certified.wireguard)) for member in members)
         return [p.endpoint if p is not None else next(iter(member.direct_endpoints), None) for member, p in peers]
 
-    desired = wanted(inputs, choose)
+    desired = desired_state(inputs, choose)
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}

@@ -22,12 +22,12 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.membership.device_names import find_device
+from smeg.model.advertised_routes import Advertisement, Hop
 from smeg.model.ipv4 import EVERYTHING, plain
 from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.paths import Advertisement, Hop
 from smeg.public_addresses import is_public
 from smeg.routing.advertisement_labels import advertised
-from smeg.routing.path_vector import Taken
+from smeg.routing.path_vector import CandidateRoute
 
 Views = Mapping[str, MeshView]
 
@@ -49,7 +49,7 @@ class RouteReports:
         """A row for each path that members offer, and the prefixes that this node offers itself."""
         views = [only] if only is not None else list(self.views.values())
         rows = [self._own_mesh_row(view) for view in views]
-        for prefix in self.forecast.table.paths.prefixes():
+        for prefix in self.forecast.table.path_vector.prefixes():
             paths = self._ranked(prefix)
             rows += [self._path_row(prefix, path, paths) for path in paths if only is None or path.mesh == only.id]
         advertisements = [
@@ -70,7 +70,7 @@ class RouteReports:
             "rule": "this node is in the mesh",
         }
 
-    def _path_row(self, prefix: IPv6Network, path: Taken, paths: list[Taken]) -> dict[str, Any]:
+    def _path_row(self, prefix: IPv6Network, path: CandidateRoute, paths: list[CandidateRoute]) -> dict[str, Any]:
         view = self.views[path.mesh]
         parts = [route.prefix for route in self._chosen(view, prefix) if route.via == path.via]
         state, rule = self._state_and_rule(path, paths, bool(parts))
@@ -79,17 +79,17 @@ class RouteReports:
             "prefix": str(prefix),
             "via": view.display_name(path.via),
             "node": node_id(path.via),
-            "path": [view.name, *(self._mesh_name(hop) for hop in reversed(path.path.hops) if hop.mesh)],
-            "bridges": [self._bridge_name(view, hop) for hop in reversed(path.path.hops)],
+            "path": [view.name, *(self._mesh_name(hop) for hop in reversed(path.route.hops) if hop.mesh)],
+            "bridges": [self._bridge_name(view, hop) for hop in reversed(path.route.hops)],
             "state": state,
             "parts": [str(part) for part in parts],
             "rule": rule,
         }
 
-    def _state_and_rule(self, path: Taken, paths: list[Taken], chosen: bool) -> tuple[str, str]:
-        shortest = min(len(other.path.hops) for other in paths)
-        length = len(path.path.hops)
-        equal = [other for other in paths if len(other.path.hops) == shortest]
+    def _state_and_rule(self, path: CandidateRoute, paths: list[CandidateRoute], chosen: bool) -> tuple[str, str]:
+        shortest = min(len(other.route.hops) for other in paths)
+        length = len(path.route.hops)
+        equal = [other for other in paths if len(other.route.hops) == shortest]
         if length > shortest:
             return "longer", f"crosses {_meshes(length)}; the shortest path crosses {_meshes(shortest)}"
         if len(equal) == 1:
@@ -106,14 +106,14 @@ class RouteReports:
     def _advertisement_rows(self, view: MeshView) -> Iterable[dict[str, Any]]:
         assert view.advertisements is not None
         for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
-            path = [self._mesh_name(hop) for hop in reversed(advertisement.paths[0].hops) if hop.mesh]
+            path = [self._mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]
             behind = f"behind {_origin(advertisement)}" if not advertisement.overlay else ""
             yield {"mesh": view.name, "prefix": str(prefix), "path": path, "behind": behind}
 
-    def _ranked(self, prefix: IPv6Network) -> list[Taken]:
+    def _ranked(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All paths to a prefix, the shorter ones first, then by mesh and member."""
-        found = self.forecast.table.paths.candidates(prefix)
-        return sorted(found, key=lambda path: (len(path.path.hops), path.mesh, path.via))
+        found = self.forecast.table.path_vector.candidates(prefix)
+        return sorted(found, key=lambda path: (len(path.route.hops), path.mesh, path.via))
 
     def _chosen(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
         """The routes of a mesh that lead to a prefix, or to parts of it."""
@@ -123,7 +123,7 @@ class RouteReports:
 
     def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
         """The routes, each under the longest offered prefix that contains it."""
-        advertised = set(self.forecast.table.paths.prefixes())
+        advertised = set(self.forecast.table.path_vector.prefixes())
         lengths = sorted({prefix.prefixlen for prefix in advertised}, reverse=True)
         found: dict[IPv6Network, list[Route]] = {}
         for route in routes:
@@ -298,32 +298,34 @@ class RouteReports:
         _, rule = self._state_and_rule(path, paths, chosen=True)
         rule = f"{route.prefix} is the most specific route to {to}: {rule}"
         steps = self._steps_to_member(view, to, route.via, rule)
-        *before, last = path.path.hops
+        *before, last = path.route.hops
         at, mesh_name = self._bridge_name(view, last), self._mesh_name(last)
         for hop in reversed(before):
             following = self._bridge_name(view, hop)
             steps.append(_step(mesh_name, at, following, f"{at} advertises this path, signed"))
             at, mesh_name = following, self._mesh_name(hop)
-        origin = path.path.hops[0]
+        origin = path.route.hops[0]
         if origin.mesh:
             steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
         else:
             steps.append(_step("", at, str(to), f"the destination is behind {at}"))
         return steps
 
-    def _path_of(self, view: MeshView, route: Route, to: IPv6Address) -> tuple[Taken | None, list[Taken]]:
+    def _path_of(
+        self, view: MeshView, route: Route, to: IPv6Address
+    ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
         """The path that a route follows, and all paths to the same prefix."""
-        for prefix in sorted(self.forecast.table.paths.prefixes(), key=lambda prefix: -prefix.prefixlen):
+        for prefix in sorted(self.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
             if prefix == DEFAULT or route.prefix.subnet_of(prefix):
                 paths = self._ranked(prefix)
                 mine = [path for path in paths if path.mesh == view.id and path.via == route.via]
-                for path in sorted(mine, key=lambda path: len(path.path.hops)):
-                    if path.is_exit or not path.path.hops[0].mesh or path.mask >> part_of(to) & 1:
+                for path in sorted(mine, key=lambda path: len(path.route.hops)):
+                    if path.is_exit or not path.route.hops[0].mesh or path.mask >> part_of(to) & 1:
                         return path, paths
         return None, []
 
     def _why_no_route(self, to: IPv6Address) -> str:
-        table = self.forecast.table.paths
+        table = self.forecast.table.path_vector
         holding = [prefix for prefix in table.prefixes() if to in prefix]
         if holding:
             return f"{holding[-1]} is advertised, but there is no usable path to it now"
@@ -365,4 +367,4 @@ def _meshes(hops: int) -> str:
 
 
 def _origin(advertisement: Advertisement) -> str:
-    return advertisement.paths[0].hops[0].name
+    return advertisement.routes[0].hops[0].name

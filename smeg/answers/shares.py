@@ -9,7 +9,7 @@ from typing import Any
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
-from smeg.model.paths import may_advertise
+from smeg.model.advertised_routes import may_advertise
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import read_network
 from smeg.model.shares import holders, may_ask_for_ipv4, range_of, shares

@@ -81,8 +81,8 @@ def checkup(ask: Ask, config_file: Path | None) -> dict[str, Any]:
 
 
 def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
-    from smeg.edges.system.commands import found as path_of
-    from smeg.edges.system.host import facts
+    from smeg.edges.system.commands import find_program as path_of
+    from smeg.edges.system.host_facts import facts
     from smeg.edges.wireguard.programs import chosen
     from smeg.edges.wireguard.speed import slow_version
 
@@ -99,7 +99,7 @@ def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
     from smeg.answers.port_check import own_ports, ports_found_closed
     from smeg.config.keys import DEFAULT_GOSSIP_PORT
-    from smeg.edges.system.firewalls import active_firewalls
+    from smeg.edges.system.firewall_advice import active_firewalls
 
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []

@@ -12,7 +12,7 @@ out, and `smeg/tunnels` watches the result. Start with `desired_state.py` and `p
 | a former WireGuard key, of a member and of this node | `former_keys.py`, `former_interface.py` |
 | forwarding and packet filters of the host | `host_forwarding.py` |
 | the name of an interface; its file for `wg-quick` | `interface_names.py`, `wg_quick.py` |
-| an interface in memory; the descriptors that wake the actor | `simulated.py`, `descriptors.py` |
+| an interface in memory; the descriptors that wake the actor | `interface_model.py`, `descriptors.py` |
 
 If two members have the same WireGuard key or address, the one with the lower node key gets it. Nothing waits until a
 host name is resolved.

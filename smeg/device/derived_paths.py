@@ -18,7 +18,7 @@ from smeg.documents.records import Member
 from smeg.model.members import Members
 
 
-def paths(
+def derive_paths(
     own: Member,
     members: Members,
     dead: AbstractSet[NodeKey],

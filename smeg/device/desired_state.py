@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
-from smeg.device.derived_paths import paths
+from smeg.device.derived_paths import derive_paths
 from smeg.device.former_keys import with_former
 from smeg.device.hops import Hops
 from smeg.device.recursive_routes import ipv6_numbers, table_for
@@ -56,7 +56,7 @@ class View:
     """Seconds between the packets with which a client keeps its NAT mapping open."""
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
-    statics: tuple[StaticClient, ...] = ()
+    static_clients: tuple[StaticClient, ...] = ()
     """Static clients that have their tunnel with this node."""
     behind: tuple[IPv6Network, ...] = ()
     """The networks outside its meshes that this node offers to members. Sorted."""
@@ -81,7 +81,7 @@ class View:
     def hops(self) -> Hops:
         """How this node, which has to be a member, reaches the others."""
         own = self.members[self.own]
-        return paths(own, self.members, self.pruned, self.detours, self.dialled, self.silent, self.down)
+        return derive_paths(own, self.members, self.pruned, self.detours, self.dialled, self.silent, self.down)
 
     def forwarding(self, relays: bool, bridges: bool, leads_beyond: bool) -> Need:
         """The packets that this node has to forward for others. `relays`: whether other members send packets to each
@@ -92,10 +92,10 @@ class View:
             return Need(False, False)
         # Packets in tunnels between other members are passed on as they come, and need no forwarding.
         decrypts = (relays or bool(self.members.rings.clients)) and bool(self.members.decrypting_relays)
-        return Need(bridges or decrypts or bool(self.statics), leads_beyond, self.behind)
+        return Need(bridges or decrypts or bool(self.static_clients), leads_beyond, self.behind)
 
 
-def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
+def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     """The interface as it should be. None while this node is not a member."""
     own = view.members.get(view.own)
     if own is None:
@@ -154,11 +154,11 @@ def wanted(view: View, choose: ChooseEndpoints) -> DeviceState | None:
 def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with static clients. `taken` are the WireGuard keys of members."""
     given: set[IPv6Network] = set()
-    for key in (client.wireguard for client in view.statics):
+    for key in (client.wireguard for client in view.static_clients):
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or not _is_free(prefix, view):
             continue
-        address = ipv4.mapped(IPv4Network(ipv4.device_address(view.mesh, key)))
+        address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
         prefixes = (address, prefix) if view.ipv4 and address not in given else (prefix,)
         given.add(address)
         yield key, WgPeer(key, prefixes, None, 0)

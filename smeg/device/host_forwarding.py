@@ -18,7 +18,7 @@ PAUSE_FACTOR = 20.0
 something all the time."""
 
 
-class DeviceHost:
+class HostForwarding:
     """`watch` sets the descriptors for which the actor waits. Times are monotonic seconds, as `clock` gives them."""
 
     def __init__(self, interface: Interface, watch: Watch, clock: Callable[[], float]) -> None:

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import replace
 
-from smeg.device.derived_paths import paths
+from smeg.device.derived_paths import derive_paths
 from smeg.device.desired_state import View
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.device import WgPeer
 
 
-def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
+def inherited_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     """Member → the neighbour that gets its packets, where that was agreed on. `left` are the peers of the interface."""
     own, rings = view.members.get(view.own), view.members.rings
     prefix_owners = {prefix: peer.public_key for peer in left for prefix in peer.allowed_ips}
@@ -34,7 +34,7 @@ def left_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
     # record alone would lead to the same path: the next record names them only if the agreement is known.
     named = own.record.via[1:]
     with_relay_only = replace(own, record=replace(own.record, via=own.record.via[:1]))
-    derived = paths(with_relay_only, view.members, view.pruned, {}, ())
+    derived = derive_paths(with_relay_only, view.members, view.pruned, {}, ())
     found = {}
     for key, member in view.members.table.items():
         hop = holders.get(prefix_owners.get(host_prefix(member.address), b""))

@@ -12,8 +12,8 @@ from contextlib import suppress
 from dataclasses import replace
 from ipaddress import IPv6Network
 
+from smeg.device.interface_model import InterfaceModel
 from smeg.device.plan import plan
-from smeg.device.simulated import Simulated
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.errors import LocalError, Problem
@@ -47,7 +47,7 @@ class Interface:
         """None while there is no interface."""
         self._on_host: OnHost | None = None
         """The same backend, if its interface is a real one."""
-        self._known: Simulated | None = None
+        self._known: InterfaceModel | None = None
         """The last known state. None if the interface has to be read."""
         self.planned: Mapping[bytes, WgPeer] = {}
         """The configuration of each peer in the last plan. If the endpoint has changed since, WireGuard has the newer
@@ -76,7 +76,7 @@ class Interface:
                 if error.problem.code == "port-in-use":
                     continue
                 break
-            self.backend, self._known, self.planned = backend, Simulated(state), state.peers
+            self.backend, self._known, self.planned = backend, InterfaceModel(state), state.peers
             self._on_host = backend if isinstance(backend, OnHost) else None
             return backend, state
         assert failure is not None, "there is at least one port to try"
@@ -94,7 +94,7 @@ class Interface:
         `LocalError`."""
         self.needs_plan = False
         try:
-            known = self._known if self._known is not None else Simulated(backend.read())
+            known = self._known if self._known is not None else InterfaceModel(backend.read())
             configured = {key: peer.endpoint for key, peer in self.planned.items() if peer.endpoint is not None}
             removals = tuple(RemovePeer(key) for key in sorted(self._dropped & known.peers.keys()))
             self._dropped.clear()
@@ -132,7 +132,7 @@ class Interface:
             self._known = None
             return False
         unchanged = self._known is not None and found == self._known.state()
-        self._known = Simulated(found)
+        self._known = InterfaceModel(found)
         return unchanged
 
     # Changes that other programs make to the host of a real interface.
@@ -163,7 +163,7 @@ class Interface:
         still drop."""
         return self._on_host.let_pass(need, manage) if self._on_host is not None else []
 
-    def handshakes(self) -> Mapping[bytes, PeerStats] | None:
+    def read_stats(self) -> Mapping[bytes, PeerStats] | None:
         """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next check of the interface
         then finds the reason."""
         try:

@@ -9,10 +9,10 @@ from ipaddress import IPv6Address
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.device.desired_state import View, wanted
+from smeg.device.desired_state import View, desired_state
 from smeg.device.former_keys import still_used
 from smeg.device.hops import Hops
-from smeg.device.inherited_paths import left_paths
+from smeg.device.inherited_paths import inherited_paths
 from smeg.device.member_endpoints import MemberEndpoints, Resolver
 from smeg.device.recursive_routes import outside
 from smeg.device.relays import Relays
@@ -56,7 +56,7 @@ class InterfacePlanner:
         self._inherited: Mapping[bytes, WgPeer] | None = None
         """Tunnels that an earlier daemon has left. They are kept here from the opening of the interface until the
         members are known."""
-        self._statics: tuple[StaticClient, ...] = ()
+        self._static_clients: tuple[StaticClient, ...] = ()
         """All devices without a daemon that this node vouches for, also those that have expired."""
 
     def update(self, message: Message) -> bool:
@@ -84,7 +84,7 @@ class InterfacePlanner:
             case m.TcpTunnels():
                 before_served, self._ports, self._served = self._served, message.begun, message.served
                 return self._update_tcp() or before_served != message.served
-            case m.LinksMade():
+            case m.HostsReached():
                 self.endpoints.gossip_hosts = message.hosts
             case m.MembersFoundAt() if self.endpoints.found_at(message.endpoints, before.members):
                 return True
@@ -92,13 +92,13 @@ class InterfacePlanner:
                 self.view = replace(before, routes=message.routes, own_routes=message.own_routes, ipv4=message.ipv4)
             case m.DeviceConfigured():
                 self.view = replace(before, mtu=message.mtu, keepalive=message.keepalive, behind=message.behind)
-            case m.KnocksExpected():
+            case m.DialBacksExpected():
                 self.view = replace(before, dial_back_keys=message.keys)
             case m.PresharedWanted():
                 self._preshared = message
                 return True
-            case m.StaticsServed():
-                self._statics = message.clients
+            case m.StaticClientsServed():
+                self._static_clients = message.clients
                 return self.drop_expired()
         return self.view is not before
 
@@ -126,7 +126,7 @@ class InterfacePlanner:
         if self._inherited is None or self.view.own not in self.view.members:
             return []
         left, self._inherited = self._inherited, None
-        hops = left_paths(self.view, left.values())
+        hops = inherited_paths(self.view, left.values())
         keys = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
         endpoints = {key: left[wireguard].endpoint for key, wireguard in keys.items()}
         dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
@@ -152,10 +152,10 @@ class InterfacePlanner:
     def drop_expired(self) -> bool:
         """Devices without a daemon keep their tunnels until they expire, and so do former keys. Returns whether any has
         expired, or is new."""
-        clients, rekeyed = still_valid(self._statics, self._wall()), still_used(self.view.members, self._wall())
-        if (clients, rekeyed) == (self.view.statics, self.view.rekeyed):
+        clients, rekeyed = still_valid(self._static_clients, self._wall()), still_used(self.view.members, self._wall())
+        if (clients, rekeyed) == (self.view.static_clients, self.view.rekeyed):
             return False
-        self.view = replace(self.view, statics=clients, rekeyed=rekeyed)
+        self.view = replace(self.view, static_clients=clients, rekeyed=rekeyed)
         return True
 
     def choose_again(self, peers: Container[bytes], now: float) -> bool:
@@ -184,7 +184,7 @@ class InterfacePlanner:
 
     def state(self, now: float) -> DeviceState | None:
         """The state that the interface should have. None while this node is not a member."""
-        state = wanted(self.view, lambda members: self.endpoints.of(members, self.view, now))
+        state = desired_state(self.view, lambda members: self.endpoints.of(members, self.view, now))
         if state is not None:
             self._hops = self.view.hops
             state = self.endpoints.keep_open(state, self.view)

@@ -40,7 +40,7 @@ class Resolver(Protocol):
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """The literal addresses of these endpoints that may lead to another host, the most promising first."""
 
-    def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Nobody answers at these endpoints. Resolve their names again, because the addresses may have changed."""
 
 
@@ -209,7 +209,7 @@ class MemberEndpoints:
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
         endpoint = trial.choose(sorted(found, key=lambda each: each != latest), now)
         if endpoint is None:
-            self._resolver.ask_again(endpoints, now)
+            self._resolver.resolve_again(endpoints, now)
             return False
         if member.key in view.dialled or by_tcp is None:
             self.use(member, endpoint, view)

@@ -15,7 +15,7 @@ from dataclasses import replace
 from ipaddress import IPv6Network
 from itertools import groupby
 
-from smeg.device.simulated import Simulated, in_order
+from smeg.device.interface_model import InterfaceModel, with_sorted_prefixes
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.model.device import (
@@ -35,10 +35,10 @@ from smeg.model.device import (
 
 def difference(now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
     """The operations that turn `now` into `wanted`: see `plan`."""
-    return plan(Simulated(now), wanted, learned)
+    return plan(InterfaceModel(now), wanted, learned)
 
 
-def plan(now: Simulated, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
+def plan(now: InterfaceModel, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
     """The operations that turn `now` into `wanted`, in the order to apply them. Empty if the two are equal.
 
     `learned` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
@@ -79,7 +79,7 @@ def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]
             yield from ((operation,) for operation in run)
 
 
-def _check_owners(now: Simulated, wanted: DeviceState, goals: Mapping[bytes, SetPeer]) -> None:
+def _check_owners(now: InterfaceModel, wanted: DeviceState, goals: Mapping[bytes, SetPeer]) -> None:
     """Raises if two peers are to have one prefix. A peer that does not change keeps its prefixes, so at least one of
     the two is in `goals`."""
     owners: dict[IPv6Network, bytes] = {}
@@ -98,12 +98,12 @@ def _interface_differs(now: DeviceState, wanted: DeviceState) -> bool:
         or now.mtu != wanted.mtu
         or now.fwmark != wanted.fwmark
         or now.behind != wanted.behind
-        or now.ruled != wanted.ruled
+        or now.has_policy_rules != wanted.has_policy_rules
         or (wanted.up and not now.up)
     )
 
 
-def _set_peers(now: Simulated, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> list[SetPeer]:
+def _set_peers(now: InterfaceModel, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> list[SetPeer]:
     """The operations that add and change peers."""
     goals: dict[bytes, SetPeer] = {}
     for key in sorted(wanted.peers):
@@ -126,10 +126,10 @@ def _goal(now: WgPeer | None, wanted: WgPeer, last: Endpoint | None) -> SetPeer 
     """The `SetPeer` that turns `now` into `wanted`. None if they are equal, not counting an endpoint learned by
     roaming."""
     if now is None:
-        return SetPeer(in_order(wanted))
+        return SetPeer(with_sorted_prefixes(wanted))
     roamed = wanted.endpoint == last and now.endpoint is not None
     endpoint = None if roamed or wanted.endpoint == now.endpoint else wanted.endpoint
     same = now.allowed_ips == wanted.allowed_ips or set(now.allowed_ips) == set(wanted.allowed_ips)
     if same and (now.keepalive, now.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:
         return None
-    return SetPeer(replace(in_order(wanted), endpoint=endpoint))
+    return SetPeer(replace(with_sorted_prefixes(wanted), endpoint=endpoint))

@@ -20,7 +20,7 @@ KEEP_ADOPTED = 10.0
 """Seconds for which the tunnels and routes of an earlier daemon may stay as they are, counted from the moment when the
 members are known. Before this node also knows all routes and static clients, a plan would remove what the next one adds
 again."""
-URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.KnocksExpected, m.PresharedWanted)
+URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted)
 """Messages that end the pause, because other members already rely on the change."""
 
 
@@ -31,7 +31,7 @@ class PlanThrottle:
         self._paused_until = self._retry_at = self._keep_until = -inf
         self._adopted = False
         """Whether there are tunnels of an earlier daemon, and the members are not known yet."""
-        self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticsServed}
+        self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
         """Messages that have to arrive before anything may be removed."""
 
     def opened(self, adopted: bool) -> None:

@@ -46,7 +46,7 @@ class ClientRelays:
         return peer == self.relay or peer in self.direct
 
 
-def tunnels(
+def relays_of(
     client: Member,
     members: Members,
     dead: AbstractSet[NodeKey],
@@ -87,7 +87,7 @@ class Relays:
 
     def of(self, client: Member) -> ClientRelays | None:
         """The tunnels of a client. None while no peer is alive."""
-        return tunnels(client, self._members, self._dead, self._unable, self.avoided)
+        return relays_of(client, self._members, self._dead, self._unable, self.avoided)
 
     def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay can

@@ -109,7 +109,7 @@ class AntiEntropy:
             return []
         self._reported = report
         self._version += 1
-        return [m.Agreed(self._recipients.mesh, self._version, *report)]
+        return [m.ReplicasCompared(self._recipients.mesh, self._version, *report)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered line the next heartbeat may take a minute, so an older one counts.

@@ -30,7 +30,7 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
-from smeg.liveness.reports import Reports
+from smeg.liveness.reports import LivenessReports
 from smeg.model.rings import NOBODY
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
@@ -60,7 +60,7 @@ class Heartbeat:
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination)
         self._beats = BeatSchedule(recipients)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
-        self._reports = Reports(mesh, states)
+        self._reports = LivenessReports(mesh, states)
         self._inputs: tuple[object, ...] = ()
         """The members and their states at the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
@@ -85,7 +85,7 @@ class Heartbeat:
                 self._probes.slack.learn(message.members, message.least)
             case m.RootChanged():
                 self._anti_entropy.set_root(message.root, now)
-            case m.HostAnswers():
+            case m.HostProbeAnswered():
                 self._probes.host_answered(message.member, now)
             case m.LinkRefused() if self._fast:
                 return self._detector.connection_refused(message.member, now)

@@ -142,7 +142,7 @@ class FailureDetector:
             return []
         witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []
         out = self._recipients.send_all([*silent, *witnesses], pack(Word.PING, []))
-        out += [m.HostAsked(self._recipients.mesh, key) for key in silent if not members.rings.is_peer(key)]
+        out += [m.HostProbeNeeded(self._recipients.mesh, key) for key in silent if not members.rings.is_peer(key)]
         for key in silent:
             if self._probes.needs_alert(key, now) and not members.with_release_1:
                 milliseconds = round(1000 * self._probes.watched[key].silence(now)).to_bytes(4, "big")

@@ -12,7 +12,7 @@ from smeg.liveness.watched_member import WatchedMember
 from smeg.model.members import Ranks
 
 
-class Reports:
+class LivenessReports:
     def __init__(self, mesh: str, states: MemberStates) -> None:
         self._mesh = mesh
         self._states = states
@@ -44,4 +44,4 @@ class Reports:
         """For the metrics: how long each watched member that is pruned now had been silent."""
         last_seen = [member.last_seen for key, member in watched.items() if self._states.is_pruned(key)]
         seconds = tuple(now - at for at in last_seen if at <= now)
-        return [m.Detected(self._mesh, seconds)] if seconds else []
+        return [m.DetectionTimes(self._mesh, seconds)] if seconds else []

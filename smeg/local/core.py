@@ -244,7 +244,7 @@ class Mesh:
 
     def _device_ready(self, ready: m.DeviceReady, now: float) -> list[Message]:
         stored = replace(self._saving.stored, interface=ready.interface)
-        if ready.taken != stored.listen_port or not ready.taken:
+        if ready.occupied_port != stored.listen_port or not ready.occupied_port:
             stored = replace(stored, listen_port=ready.listen_port)
         self._saving.stored, self._saving.port = stored, ready.listen_port
         self._role.begin(ready.backend)

@@ -25,7 +25,7 @@ from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.local.authority import find_member
 from smeg.membership.presence import is_time_limited
-from smeg.model.gone import Gone
+from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
 
 D = TypeVar("D", bound=AdminDocument)
@@ -37,11 +37,11 @@ class MemberDirectory:
     def __init__(self, own: NodeKey, mesh_name: str = "") -> None:
         self.own = own
         self.mesh_name = mesh_name
-        self._gone = Gone()
+        self._gone = FormerMembers()
         self.members = Members()
         """Without the nodes in quarantine."""
         self._silent: frozenset[NodeKey] = frozenset()
-        self._dead: frozenset[NodeKey] = frozenset()
+        self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
@@ -54,7 +54,7 @@ class MemberDirectory:
     def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
-                self._gone.see(self.members, message.gone)
+                self._gone.remember(self.members, message.gone)
                 self.members, self.quarantined = message.members, message.quarantined
             case m.AuthorityChanged():
                 self.issuers, self.admins = message.issuers, message.admins
@@ -62,7 +62,7 @@ class MemberDirectory:
             case m.AnnexesChanged():
                 self.annexes = message.annexes
             case m.LivenessChanged():
-                self._silent, self._dead = message.silent, message.pruned
+                self._silent, self._pruned = message.offline, message.pruned
 
     def documents(self, kind: type[D]) -> list[D]:
         """The documents of one type that admins have signed."""
@@ -128,7 +128,7 @@ class MemberDirectory:
     def find_any(self, text: str) -> Member:
         """The node that a name or the beginning of an id means. This node is allowed, too. Raises `LocalError`."""
         try:
-            return find_member(self.everybody(), text, self._dead)
+            return find_member(self.everybody(), text, self._pruned)
         except LocalError as error:
             raise self._gone.explain(text, self.mesh_name) or error from None
 
@@ -143,10 +143,10 @@ class MemberDirectory:
 
     def is_up(self, node: NodeKey) -> bool:
         """Whether the daemon of a member answers, as far as is known."""
-        return node not in self._silent and node not in self._dead
+        return node not in self._silent and node not in self._pruned
 
     def is_dead(self, node: NodeKey) -> bool:
-        return node in self._dead
+        return node in self._pruned
 
     def everybody(self) -> dict[NodeKey, Member]:
         """All members, and the nodes in quarantine."""

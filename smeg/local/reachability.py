@@ -60,12 +60,12 @@ HOLD_RESET_AFTER = 4 * LONGEST_HOLD
 """seconds without a change after which the next one counts as the first."""
 
 
-def missing_protocols(found: m.Reached) -> str:
+def missing_protocols(found: m.DialBackResult) -> str:
     """The protocols by which this node was not reached, such as `tcp+udp`. Empty if it was reached by both."""
     return "+".join(compress(("tcp", "udp"), (not found.tcp, not found.udp)))
 
 
-def outcome(answers: Iterable[m.Reached]) -> str | None:
+def outcome(answers: Iterable[m.DialBackResult]) -> str | None:
     """The protocols by which this node cannot be dialled. Empty if it can be dialled, None if the answers are
     inconclusive.
 
@@ -135,7 +135,7 @@ class Reachability:
         self._round = 0
         self._unanswered: set[NodeKey] = set()
         """The members that have not answered yet."""
-        self._answers: dict[NodeKey, m.Reached] = {}
+        self._answers: dict[NodeKey, m.DialBackResult] = {}
         self._round_trip = UNKNOWN
         """The round-trip time on the fastest line of this node, if all are slow."""
         self._round_began_at = 0.0
@@ -248,7 +248,7 @@ class Reachability:
             if len(found) >= RESULT_BYTES and (found[0] or not gave_up):
                 address = seen_address(found[RESULT_BYTES:])
                 tcp, udp, outside = (octet != 0 for octet in found[:RESULT_BYTES])
-                self._answers[message.sender] = m.Reached(tcp, udp, outside, str(address) if address else "")
+                self._answers[message.sender] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
 
     def _is_living_peer(self, key: NodeKey) -> bool:
         return key != self._own and key not in self._dead and self._members.rings.is_peer(key)
@@ -289,7 +289,7 @@ class Reachability:
         secrets = {key: new_secret(self._entropy) for key in chosen}
         number = self._round.to_bytes(8, "big")
         return [
-            m.KnocksExpected(self._mesh, self._round, tuple(map(x25519_public, secrets.values()))),
+            m.DialBacksExpected(self._mesh, self._round, tuple(map(x25519_public, secrets.values()))),
             *(
                 m.SendMember(self._mesh, m.Channel.DIAL_BACK, key, pack(Word.TRY, [number, secret.reveal()]))
                 for key, secret in secrets.items()
@@ -301,7 +301,7 @@ class Reachability:
             self._evaluate_round(now)
         replies = self._reply(self._answers | self._ping_answered)
         self._round_ends_at, self._unanswered, self._new_peers = None, set(), frozenset()
-        return [m.KnocksExpected(self._mesh, self._round, ()), *replies]
+        return [m.DialBacksExpected(self._mesh, self._round, ()), *replies]
 
     def _evaluate_round(self, now: float) -> None:
         """Draw conclusions from the answers of this round."""

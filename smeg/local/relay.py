@@ -40,7 +40,7 @@ class OwnRelay:
             case m.MembersChanged():
                 self._members = message.members
             case m.LivenessChanged():
-                self._dead, self._down_or_unheard = message.pruned, message.down | message.unheard
+                self._dead, self._down_or_unheard = message.pruned, message.down | message.timed_out_peers
             case m.RoutesChanged():
                 self._exits = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():

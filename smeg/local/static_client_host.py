@@ -20,7 +20,7 @@ from smeg.local.saving import Purpose
 from smeg.membership.device_names import find_device
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
-from smeg.model.ipv4 import device_address
+from smeg.model.ipv4 import static_client_address
 from smeg.model.static_clients import LABEL, StaticClient, body, revised, static_clients
 
 
@@ -40,7 +40,7 @@ class StaticClientHost:
         clients = self._saving.stored.statics
         self._context.publishing.annexes.set(LABEL, body(clients) if clients else b"")
         self._version += 1
-        return [m.StaticsServed(self._context.mesh, self._version, clients)]
+        return [m.StaticClientsServed(self._context.mesh, self._version, clients)]
 
     def change(self, request: m.Request, now: float) -> list[Message]:
         """Add or remove a static client, as the user asks."""
@@ -64,7 +64,7 @@ class StaticClientHost:
             client = after[-1]
             result |= {
                 "address": str(overlay_address(stored.id, client.wireguard)),
-                "ipv4": str(device_address(stored.id, client.wireguard)),
+                "ipv4": str(static_client_address(stored.id, client.wireguard)),
                 "prefix": str(overlay_prefix(stored.id)),
                 "expires": client.expires,
                 "endpoints": [str(endpoint) for endpoint in record.wireguard],

@@ -137,7 +137,7 @@ class Membership:
             case m.Countersign(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
-                self._silent, self._rounds.changed_at = message.silent, now
+                self._silent, self._rounds.changed_at = message.offline, now
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.ids(history.entries(self.ledger)))]
             case m.Request():

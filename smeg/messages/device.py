@@ -12,7 +12,7 @@ from smeg.model.static_clients import StaticClient
 
 
 @dataclass(frozen=True, slots=True)
-class StaticsServed:
+class StaticClientsServed:
     """The devices without a daemon that this node vouches for."""
 
     mesh: str
@@ -21,7 +21,7 @@ class StaticsServed:
 
 
 @dataclass(frozen=True, slots=True)
-class KnocksExpected:
+class DialBacksExpected:
     """WireGuard keys with which other members will try one handshake, to find out whether they reach this node."""
 
     mesh: str
@@ -42,7 +42,7 @@ class DeviceReady:
     interface: str
     backend: str
     listen_port: int
-    taken: int = 0
+    occupied_port: int = 0
     """The port that was wanted but is in use by another program; 0 if the interface has the wanted port."""
     relays: bool = True
     """Whether this host can pass on encrypted packets between other members."""
@@ -88,15 +88,15 @@ class EndpointsWorked:
 
 
 @dataclass(frozen=True, slots=True)
-class HandshakesAsked:
+class PeerStatsNeeded:
     """Another actor needs to know now from which endpoint a member's packets come. So the tunnels are read at once."""
 
     mesh: str
 
 
 @dataclass(frozen=True, slots=True)
-class HandshakesSeen:
+class PeerStatsRead:
     """The state of all tunnels, by WireGuard public key."""
 
     mesh: str
-    handshakes: Mapping[bytes, PeerStats]
+    stats: Mapping[bytes, PeerStats]

@@ -114,7 +114,7 @@ class DialBack:
 
 
 @dataclass(frozen=True, slots=True)
-class Reached:
+class DialBackResult:
     """The ways in which a member was reached."""
 
     tcp: bool
@@ -132,14 +132,14 @@ class DialledBack:
     mesh: str
     member: NodeKey
     number: int
-    found: Reached | None
+    found: DialBackResult | None
     """None if the test was not possible, because the member has not proven that it is where its record says."""
     ponged: bool = False
     """Whether the member has answered a ping through the mesh."""
 
 
 @dataclass(frozen=True, slots=True)
-class LinksMade:
+class HostsReached:
     """The addresses at which this node has reached others of a mesh."""
 
     mesh: str

@@ -22,7 +22,7 @@ class Readable:
 
 
 @dataclass(frozen=True, slots=True)
-class MeshKnown:
+class MeshAnnounced:
     """A mesh of this node, and its state: starting, active or restarting."""
 
     mesh: str
@@ -108,7 +108,7 @@ class Reload:
     """Read the configuration file again."""
 
 
-class Stays(Enum):
+class Leftovers(Enum):
     """The things that a daemon leaves for the next one when it ends."""
 
     NOTHING = "nothing"
@@ -122,7 +122,7 @@ class Stays(Enum):
 class Shutdown:
     """End the daemon in order."""
 
-    stays: Stays = Stays.NOTHING
+    stays: Leftovers = Leftovers.NOTHING
 
 
 @dataclass(frozen=True, slots=True)

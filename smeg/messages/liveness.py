@@ -19,17 +19,21 @@ class LivenessChanged:
     down: frozenset[NodeKey] = frozenset()
     """Members whose daemon is down while the host is up. They are not pruned: they keep their tunnels, but neither lead
     nor take part in gossip."""
-    unheard: frozenset[NodeKey] = frozenset()
+    timed_out_peers: frozenset[NodeKey] = frozenset()
     """Only on a client: the members that it does not hear itself, although others may."""
 
     @property
-    def silent(self) -> frozenset[NodeKey]:
+    def offline(self) -> frozenset[NodeKey]:
         """The members that take no part in gossip, or none with this node."""
-        return interned(self.pruned | self.down | self.unheard) if self.down or self.unheard else self.pruned
+        return (
+            interned(self.pruned | self.down | self.timed_out_peers)
+            if self.down or self.timed_out_peers
+            else self.pruned
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Agreed:
+class ReplicasCompared:
     """Whether the live members that this node watches have the same replica, as far as they have said so since this
     node's own replica changed."""
 
@@ -44,7 +48,7 @@ class Agreed:
 
 
 @dataclass(frozen=True, slots=True)
-class Detected:
+class DetectionTimes:
     """Members that this node watches were pruned. `after` has the seconds since the last sign of life of each."""
 
     mesh: str
@@ -52,7 +56,7 @@ class Detected:
 
 
 @dataclass(frozen=True, slots=True)
-class HostAsked:
+class HostProbeNeeded:
     """A client has fallen silent, and nobody can dial it. So the Device has to test whether its host still answers
     through the tunnel."""
 
@@ -61,8 +65,8 @@ class HostAsked:
 
 
 @dataclass(frozen=True, slots=True)
-class HostAnswers:
-    """The host from a `HostAsked` answers."""
+class HostProbeAnswered:
+    """The host from a `HostProbeNeeded` answers."""
 
     mesh: str
     member: NodeKey

@@ -9,7 +9,7 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Network
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
-from smeg.model.paths import Advertisement
+from smeg.model.advertised_routes import Advertisement
 from smeg.model.shares import Share
 
 

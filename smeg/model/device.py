@@ -1,6 +1,6 @@
 """The state of a WireGuard interface, as values. The planner and the backends exchange these.
 
-A `DeviceState` describes an interface as it is (`Backend.read`) or as it should be (`desired_state.wanted`).
+A `DeviceState` describes an interface as it is (`Backend.read`) or as it should be (`desired_state.py`).
 `plan.difference` compares the two and returns the `Operation`s that lead from one to the other. Nothing here touches an
 interface.
 """
@@ -76,7 +76,7 @@ class DeviceState:
     """The mark on the packets that WireGuard sends."""
     behind: tuple[IPv6Network, ...] = ()
     """Sorted. The prefixes outside the meshes that members reach through this host."""
-    ruled: bool = True
+    has_policy_rules: bool = True
     """Whether the host has the policy rules that these routes need. The rules decide which packets use which table."""
 
     def routes_in(self, table: Table) -> tuple[IPv6Network, ...]:

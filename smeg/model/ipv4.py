@@ -88,16 +88,16 @@ def is_private(network: IPv4Network) -> bool:
     return any(map(network.subnet_of, PRIVATE))
 
 
-def devices(mesh: str) -> IPv4Network:
+def static_client_network(mesh: str) -> IPv4Network:
     """The addresses of static clients: the last quarter of the network that follows from the id of the mesh.
     A static client keeps its address if an admin gives the mesh another network. Its peer translates it, so no other
     node sees it."""
     return list(_default(mesh).subnets(2))[-1]
 
 
-def device_address(mesh: str, wireguard: bytes) -> IPv4Address:
+def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
     drawn = int.from_bytes(blake2b(wireguard, digest_size=4, person=b"smeg-ipv4-phone").digest(), "big")
-    return devices(mesh)[1 + drawn % _STATIC_CLIENTS]
+    return static_client_network(mesh)[1 + drawn % _STATIC_CLIENTS]
 
 
 def numbers(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:

@@ -26,7 +26,7 @@ END = b"# End of the lines of smeg-node."
 _BEGINNINGS = (b"fd", b"10.", b"172.", b"192.168.")
 _NEVER = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
 Address = IPv4Address | IPv6Address
-Given = tuple[str, str, tuple[Address, ...]]
+HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and the addresses to which it leads."""
 MeshZones = Mapping[IPv4Network | IPv6Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
@@ -36,7 +36,7 @@ ShortNames = dict[tuple[Address | None, bytes], set[bytes]]
 
 def with_names(
     file: bytes,
-    names: Iterable[Given],
+    names: Iterable[HostEntry],
     resolvable: Container[str],
     hostname: str,
     meshes: MeshZones | None = None,
@@ -60,7 +60,7 @@ def with_names(
     return kept + b"".join(missing.values())
 
 
-def without(networks: Collection[IPv4Network | IPv6Network], names: Iterable[Given]) -> list[Given]:
+def without(networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]) -> list[HostEntry]:
     """The names without their addresses in these networks."""
     if not networks:
         return list(names)
@@ -70,7 +70,7 @@ def without(networks: Collection[IPv4Network | IPv6Network], names: Iterable[Giv
     ]
 
 
-def _lines(names: Iterable[Given], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
+def _lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
     for label, mesh, addresses in names:
         short = "" if label in taken or label in resolvable else f" {label}"
         taken.add(label)

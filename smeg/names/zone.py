@@ -179,7 +179,7 @@ class Zone:
         for mesh in self._meshes.values():
             self.version += mesh.read_static_clients(self._wall())
 
-    def has_devices(self) -> bool:
+    def has_static_clients(self) -> bool:
         return any(mesh.index.static_clients.labels() for mesh in self._meshes.values())
 
     def serves(self, address: IPv4Address | IPv6Address) -> bool:

@@ -29,8 +29,8 @@ class PathContext:
         self.members = Members()
         self.slack = Slack[NodeKey]()
         """How much longer than on a fast line the answers of members take."""
-        self.dead: frozenset[NodeKey] = frozenset()
-        self.without_gossip: frozenset[NodeKey] = frozenset()
+        self.pruned: frozenset[NodeKey] = frozenset()
+        self.offline: frozenset[NodeKey] = frozenset()
         """Members from which no gossip is expected, including the dead ones."""
         self._down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
@@ -61,7 +61,7 @@ class PathContext:
             case m.LinesMeasured():
                 self.slack.learn(message.members, message.least)
             case m.LivenessChanged():
-                self.dead, self._down, self.without_gossip = message.pruned, message.down, message.silent
+                self.pruned, self._down, self.offline = message.pruned, message.down, message.offline
             case m.TunnelsSeen():
                 self.silent, self.direct_works, self.udp_restored = (
                     message.silent,
@@ -70,8 +70,8 @@ class PathContext:
                 )
                 self.own_endpoints = message.own_endpoints or self.own_endpoints
                 self.udp_blocked = message.udp_blocked
-            case m.HandshakesSeen():
-                self.stats = message.handshakes
+            case m.PeerStatsRead():
+                self.stats = message.stats
             case m.PathsMeasured():
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.TcpTunnels():
@@ -79,7 +79,7 @@ class PathContext:
 
     def is_peer(self, key: NodeKey) -> bool:
         """Whether this member is another peer and is alive."""
-        return key != self.own and key not in self.dead and self.members.rings.is_peer(key)
+        return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
 
     def reaches(self, key: NodeKey) -> bool:
         """Whether this member is a live peer, and the tunnel between it and this node answers."""
@@ -111,7 +111,7 @@ class PathContext:
 
     @property
     def relays(self) -> Relays:
-        return Relays(self.members, self.dead, self._down)
+        return Relays(self.members, self.pruned, self._down)
 
     def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets between this node and a member."""
@@ -143,11 +143,11 @@ class PathContext:
                 *([own_relays.relay] if own_relays is not None else ()),
                 *([key] if self.is_on_same_lan(key) else ()),
             ]
-        if key not in self.members or key in self.dead:
+        if key not in self.members or key in self.pruned:
             return []
         if their_relays is None:
             return [self.detours.get(key, key)]
-        near = {their_relays.relay, *self.members.rings.upstream(key, self.dead)}
+        near = {their_relays.relay, *self.members.rings.upstream(key, self.pruned)}
         first = message.author == self.own or (message.hops == 0 and not self.members.rings.is_peer(message.author))
         if self.own in near and not first:
             # The other peers near the client have got the message, too.

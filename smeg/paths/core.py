@@ -94,7 +94,7 @@ class Paths:
                 self._resume(now)
             case m.LivenessChanged() | m.LinesMeasured() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
-            case m.HandshakesSeen():
+            case m.PeerStatsRead():
                 self._context.update(message)
                 self._preshared.stats_changed(now)
                 waiting, self._waiting = self._waiting, []
@@ -188,7 +188,7 @@ class Paths:
         if message.to != own:
             if self._context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
                 self._waiting.append((message, payload))
-                return [m.HandshakesAsked(self._mesh)]
+                return [m.PeerStatsNeeded(self._mesh)]
             return self._pass_on(message, payload, now)
         if message.kind is Kind.EVICTED:
             return self._evictions.handle_request(message)
@@ -200,7 +200,7 @@ class Paths:
             self._direct.handle_agreement(message, now)
             self._tcp.handle_agreement(message, now)
             return []
-        if message.number <= self._last_numbers.get(author, 0) or author in self._context.dead:
+        if message.number <= self._last_numbers.get(author, 0) or author in self._context.pruned:
             return []
         self._last_numbers[author] = message.number
         if message.kind is Kind.AVOID:

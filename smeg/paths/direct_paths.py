@@ -99,7 +99,7 @@ class DirectPaths:
         has_tunnel = own_relays is not None and (
             own_relays.carries_packets_of(key) if context.is_decrypted(key) else key in own_relays.all()
         )
-        if has_tunnel or key in context.dead or len(self._paths) >= MAX_DIRECT_PATHS or now < self._pauses.until(key):
+        if has_tunnel or key in context.pruned or len(self._paths) >= MAX_DIRECT_PATHS or now < self._pauses.until(key):
             return []
         if context.members[key].role is Role.CLIENT and key < context.own and not context.is_on_same_lan(key):
             # Of two clients, only the one with the lower key asks. In the same network both ask: while no relay
@@ -129,13 +129,13 @@ class DirectPaths:
         """Switch to tunnels that have shaken hands, and give up those that do not or are idle."""
         context, now, out = self._context, schedule.now, list[Message]()
         for key, path in list(self._paths.items()):
-            if key not in context.dead:
+            if key not in context.pruned:
                 path.dead_since = None
             elif path.dead_since is None:
                 path.dead_since = now
             expired = schedule.is_due(path.ends_at())
             fails = key in context.silent or key in context.small_packets_only if path.in_use else expired
-            if key not in context.members or (key in context.dead and (not path.in_use or expired)):
+            if key not in context.members or (key in context.pruned and (not path.in_use or expired)):
                 del self._paths[key]
             elif fails or expired:
                 out += self._announce_end(key) if path.in_use else []

@@ -54,7 +54,7 @@ class EvictionChecks:
         if self.is_gone(number):
             gone.add(context.own)
         left = {key: member for key, member in context.members.items() if key not in gone}
-        unreached = context.without_gossip & left.keys()
+        unreached = context.offline & left.keys()
         unknown = {key for key, member in left.items() if member.record.protocol < ANSWERS_SINCE} - unreached
         waiting = left.keys() - unreached - unknown
         out: list[Message] = []

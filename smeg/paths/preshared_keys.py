@@ -156,7 +156,7 @@ class KeyNegotiator:
                 del self._pairs[key]
         out = self._wanted_keys()
         for key, pair in sorted(self._pairs.items()):
-            if key in context.dead:
+            if key in context.pruned:
                 # A member that returns may have lost its key.
                 pair.unsure, pair.proposed = pair.key is not None, pair.key
                 pair.reset_pause()

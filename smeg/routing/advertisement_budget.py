@@ -13,7 +13,7 @@ from ipaddress import IPv6Network
 from itertools import chain, zip_longest
 
 from smeg.documents.keys import NodeKey
-from smeg.model.paths import Advertisement, memberships
+from smeg.model.advertised_routes import Advertisement, memberships
 
 Certificates = Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
 """Certificates by mesh and node. They prove that the node is a member of the mesh."""
@@ -41,7 +41,7 @@ def choose(
     ):
         needed = {
             membership: foreign_proofs[membership]
-            for route in advertisement.paths
+            for route in advertisement.routes
             for membership in memberships(route, into)
             if membership in foreign_proofs
         }
@@ -60,7 +60,7 @@ def _in_turn(advertisements: list[Advertisement], depth: int) -> Iterable[Advert
     branches: dict[NodeKey, list[Advertisement]] = {}
     for advertisement in advertisements:
         if advertisement.length > depth:
-            branches.setdefault(advertisement.paths[0].hops[-depth - 1].node, []).append(advertisement)
+            branches.setdefault(advertisement.routes[0].hops[-depth - 1].node, []).append(advertisement)
     ordered = [_in_turn(branch, depth + 1) for _, branch in sorted(branches.items())]
     rounds = chain.from_iterable(zip_longest(*ordered))
     return [*ending, *(advertisement for advertisement in rounds if advertisement is not None)]

@@ -14,7 +14,14 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base32
 from smeg.documents.signing import document_hash
 from smeg.errors import RemoteError
-from smeg.model.paths import MAX_PATHS, Advertisement, MeshPath, pack_paths, seal_path, unpack_paths
+from smeg.model.advertised_routes import (
+    MAX_ROUTE_BYTES,
+    AdvertisedRoute,
+    Advertisement,
+    pack_routes,
+    sign_route,
+    unpack_routes,
+)
 from smeg.prefixes import read_prefix
 
 _ADVERTISEMENT = "offer:"
@@ -41,17 +48,17 @@ def bodies(
     found = dict(sorted(proofs.items()))
     for prefix, advertisement in sorted(advertisements.items()):
         found[f"{_ADVERTISEMENT}{prefix}"] = _packed(
-            [seal_path(route, prefix, mesh, seed) for route in advertisement.paths]
+            [sign_route(route, prefix, mesh, seed) for route in advertisement.routes]
         )
     return found
 
 
-def _packed(routes: list[MeshPath]) -> bytes:
+def _packed(routes: list[AdvertisedRoute]) -> bytes:
     """Pack as many routes as fit into one annex. Those with the most parts of the prefix come first."""
-    packed, kept = b"", list[MeshPath]()
+    packed, kept = b"", list[AdvertisedRoute]()
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
-        more = pack_paths([*kept, route])
-        if len(more) <= MAX_PATHS:
+        more = pack_routes([*kept, route])
+        if len(more) <= MAX_ROUTE_BYTES:
             packed, kept = more, [*kept, route]
     return packed
 
@@ -89,7 +96,7 @@ def advertised_prefix(label: str) -> IPv6Network | None:
 
 def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
     """Read the advertisement in an annex. Raises `RemoteError`."""
-    routes = unpack_paths(annex.body)
+    routes = unpack_routes(annex.body)
     if str(prefix) != annex.label.removeprefix(_ADVERTISEMENT):
         raise RemoteError("malformed", f"the offer {annex.label[:60]} is not a prefix")
     return Advertisement(prefix, routes)
@@ -100,7 +107,7 @@ def networks_behind(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv6Net
     found = []
     for prefix, annex in sorted(advertised(annexes).items()):
         with suppress(RemoteError):
-            first = read_advertisement(prefix, annex).paths[0].hops[0]
+            first = read_advertisement(prefix, annex).routes[0].hops[0]
             if prefix.prefixlen and not first.mesh and first.node == node:
                 found.append(prefix)
     return found

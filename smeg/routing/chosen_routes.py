@@ -13,7 +13,7 @@ from ipaddress import IPv6Network
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.load_sharing import DEFAULT, prefixes, rendezvous, shards
-from smeg.routing.path_vector import Taken
+from smeg.routing.path_vector import CandidateRoute
 
 GLOBAL_UNICAST = IPv6Network("2000::/3")
 """The prefix that is split instead of the default route. The rest of the address space carries no traffic (RFC 4291,
@@ -21,17 +21,17 @@ section 2.4)."""
 
 
 def chosen_routes(
-    own: NodeKey, prefix: IPv6Network, taken: tuple[Taken, ...], shard_bits: int
+    own: NodeKey, prefix: IPv6Network, taken: tuple[CandidateRoute, ...], shard_bits: int
 ) -> list[tuple[str, Route]]:
     """The routes of the node `own` to a prefix, each with its mesh."""
     if not taken:
         return []
-    if taken[0].path.hops[0].mesh:
+    if taken[0].route.hops[0].mesh:
         return [(each.mesh, Route(part, each.via, True)) for each in taken for part in prefixes(prefix, each.mask)]
     if len(taken) == 1:
         return [(taken[0].mesh, Route(prefix, taken[0].via))]
     meshes = {each.via: each.mesh for each in taken}
-    weights = {each.via: each.path.hops[0].weight for each in taken}
+    weights = {each.via: each.route.hops[0].weight for each in taken}
     return [
         (meshes[via], Route(part, via))
         for part in _split(prefix, shard_bits)

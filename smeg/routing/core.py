@@ -26,9 +26,9 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
+from smeg.model.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
 from smeg.model.ipv4 import network_of
 from smeg.model.load_sharing import part_of
-from smeg.model.paths import MAX_NAME, Advertisement, MeshPath, memberships
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
 from smeg.routing.advertisement_labels import advertised, read_advertisement
@@ -184,7 +184,7 @@ class RoutingTable:
         return [self._table, *(routed.own_table for routed in self._meshes.values() if routed.own_table is not None)]
 
     @property
-    def paths(self) -> PathVector:
+    def path_vector(self) -> PathVector:
         """The path vector for forwarded packets, for inspection."""
         return self._table
 
@@ -261,7 +261,7 @@ class RoutingTable:
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
         """Update the routes to these prefixes, and the advertisements for them."""
         for prefix in sorted(changed):
-            routes = chosen_routes(self._own, prefix, self._table.taken(prefix), self._policy.shard_bits)
+            routes = chosen_routes(self._own, prefix, self._table.chosen(prefix), self._policy.shard_bits)
             for mesh, routed in self._meshes.items():
                 if routed.part is None:
                     continue
@@ -283,10 +283,10 @@ class RoutingTable:
         out."""
         own = routed.received.members[self._own].record.name
         routes = []
-        for route in advertisement.paths:
+        for route in advertisement.routes:
             *before, last = route.hops
             crossed = self._meshes[last.mesh].name if last.mesh else ""
-            routes.append(MeshPath((*before, replace(last, name=own[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
+            routes.append(AdvertisedRoute((*before, replace(last, name=own[:MAX_NAME], mesh_name=crossed[:MAX_NAME]))))
         return Advertisement(advertisement.prefix, tuple(routes))
 
     # Messages.
@@ -331,7 +331,7 @@ class RoutingTable:
     ) -> dict[tuple[str, NodeKey], tuple[bytes, ...]]:
         """The certificates that prove the hops of advertisements to the members of `into`, by mesh and bridge."""
         proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
-        for route in (route for advertisement in advertisements for route in advertisement.paths):
+        for route in (route for advertisement in advertisements for route in advertisement.routes):
             for mesh, node in memberships(route, into):
                 if node == self._own:
                     proofs[mesh, node] = self._meshes[mesh].own_certificates
@@ -383,7 +383,7 @@ def _bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, s
         for mesh in bridged
         for advertisements in mesh.received.valid().values()
         for advertisement in advertisements.values()
-        for route in advertisement.paths
+        for route in advertisement.routes
         for hop in route.hops
         if hop.mesh in apart
     )

@@ -55,7 +55,7 @@ class HostPlanner:
             case m.DeviceReady(mesh, interface):
                 self._interfaces[mesh] = interface
                 self.former_interfaces.add(message.former_interface)
-            case m.StaticsServed(mesh):
+            case m.StaticClientsServed(mesh):
                 self._has_static_clients[mesh] = bool(message.clients)
             case m.RoutesChanged(mesh):
                 self._routes[mesh] = message
@@ -119,7 +119,7 @@ class HostPlanner:
                 overlay_prefix(mesh),
                 any(route.prefix == ipv4.EVERYTHING for route in routes.ipv4),
                 routes.beyond,
-                ipv4.devices(mesh) if self._has_static_clients.get(mesh) else None,
+                ipv4.static_client_network(mesh) if self._has_static_clients.get(mesh) else None,
             )
             for mesh, routes in sorted(self._routes.items())
             if routes.address is not None and mesh in self._interfaces

@@ -21,8 +21,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
+from smeg.model.advertised_routes import Advertisement, check_allowed, check_signed
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.paths import Advertisement, check_allowed, check_signed
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.routing.foreign_members import ForeignMembers
 

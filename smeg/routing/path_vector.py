@@ -27,8 +27,8 @@ from math import inf
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.model.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
 from smeg.model.load_sharing import OVERLAY_BITS, PARTS, WHOLE, bridge_cost, link_costs, tie_breaker
-from smeg.model.paths import MAX_HOPS, Advertisement, Advertisements, Hop, MeshPath
 from smeg.schedule import Schedule
 
 HOLD = 1.0
@@ -38,21 +38,21 @@ NO_LINKS = (0,) * PARTS
 
 
 @dataclass(frozen=True, slots=True)
-class Taken:
+class CandidateRoute:
     """An advertised route that this node can use for some parts of a prefix, and the mesh in which it begins."""
 
     mesh: str
-    path: MeshPath
+    route: AdvertisedRoute
     mask: int
 
     @property
     def via(self) -> NodeKey:
-        return self.path.hops[-1].node
+        return self.route.hops[-1].node
 
     @property
     def is_exit(self) -> bool:
         """Whether the next hop has the prefix behind itself."""
-        return not self.path.hops[-1].mesh
+        return not self.route.hops[-1].mesh
 
 
 @dataclass(slots=True)
@@ -71,7 +71,7 @@ class _OwnMesh:
 class _State:
     distance: int | None = None
     """None while there is no route."""
-    chosen: tuple[Taken, ...] = ()
+    chosen: tuple[CandidateRoute, ...] = ()
     held_until: float | None = None
     old_until: float = 0.0
     """Until when an advertisement from before the start of this node may still be in use."""
@@ -174,7 +174,7 @@ class PathVector:
 
     def _choose(self, prefix: IPv6Network, state: _State, schedule: Schedule) -> None:
         found = self.candidates(prefix)
-        shortest = min((len(candidate.path.hops) for candidate in found), default=None)
+        shortest = min((len(candidate.route.hops) for candidate in found), default=None)
         is_transit = self._is_transit() or schedule.now < state.old_until
         if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
             if state.held_until is None:
@@ -183,9 +183,9 @@ class PathVector:
                 state.chosen = ()
                 return
         state.distance, state.held_until = shortest, None
-        state.chosen = self._share([candidate for candidate in found if len(candidate.path.hops) == shortest])
+        state.chosen = self._share([candidate for candidate in found if len(candidate.route.hops) == shortest])
 
-    def candidates(self, prefix: IPv6Network) -> list[Taken]:
+    def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
         if prefix in self._behind or prefix in self._overlays:
             return []
@@ -196,9 +196,9 @@ class PathVector:
         if any(not advertisement.overlay for _, advertisement in advertisements) and self._is_within_a_mesh(prefix):
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if advertisement.overlay]
         return [
-            Taken(mesh, route, route.mask)
+            CandidateRoute(mesh, route, route.mask)
             for mesh, advertisement in advertisements
-            for route in advertisement.paths
+            for route in advertisement.routes
             if len(route.hops) <= MAX_HOPS and not any(hop.mesh in meshes for hop in route.hops)
         ]
 
@@ -235,7 +235,7 @@ class PathVector:
         """Whether other nodes may send packets to each other through this node."""
         return sum(own_mesh.bridged for own_mesh in self._meshes.values()) > 1
 
-    def _share(self, found: list[Taken]) -> tuple[Taken, ...]:
+    def _share(self, found: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
         """For each part of a prefix, the cheapest of these equally long routes."""
         if len(found) <= 1:
             return tuple(found)
@@ -245,15 +245,15 @@ class PathVector:
         masks: dict[int, int] = {}
         for part, advertised in enumerate(zip(*costs, strict=True)):
             best = min(range(len(found)), key=advertised.__getitem__)
-            if found[best].path.mask >> part & 1:
+            if found[best].route.mask >> part & 1:
                 masks[best] = masks.get(best, 0) | 1 << part
         chosen = [replace(found[best], mask=mask) for best, mask in masks.items()]
         return tuple(sorted(chosen, key=lambda one: one.mask & -one.mask))
 
-    def _costs(self, candidate: Taken) -> list[tuple[float, int]]:
+    def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
         """The cost of a route from here to each part of a prefix, infinite for the parts that it does not reach. Both
         ends of a route compute the same cost."""
-        route = candidate.path
+        route = candidate.route
         first, tie_breakers = route.hops[0], sum(tie_breaker(hop.node) for hop in route.hops)
         ends = link_costs(first.mesh, first.near) if first.mesh else NO_LINKS
         beyond = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
@@ -268,7 +268,7 @@ class PathVector:
         """All advertised prefixes, sorted."""
         return sorted(self._advertised())
 
-    def taken(self, prefix: IPv6Network) -> tuple[Taken, ...]:
+    def chosen(self, prefix: IPv6Network) -> tuple[CandidateRoute, ...]:
         """The routes to a prefix that are used; none if it cannot be reached. Each part of the prefix has only one
         route, except if several exits lead to it. Then the caller chooses one of them."""
         state = self._states.get(prefix)
@@ -278,18 +278,18 @@ class PathVector:
         """This node's own advertisement for a prefix in one of its meshes."""
         own_mesh = self._meshes[mesh]
         if prefix in self._behind:
-            return Advertisement(prefix, (MeshPath((Hop("", self._own, 0, own_mesh.position, self._weight),)),))
+            return Advertisement(prefix, (AdvertisedRoute((Hop("", self._own, 0, own_mesh.position, self._weight),)),))
         if not own_mesh.bridged:
             return None
         towards = self._overlays.get(prefix)
         if towards is not None:
             beyond = towards != mesh and self._meshes[towards].bridged
-            return Advertisement(prefix, (MeshPath((self._hop(towards, own_mesh, WHOLE),)),)) if beyond else None
+            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, WHOLE),)),)) if beyond else None
         routes = tuple(
-            MeshPath((*each.path.hops, self._hop(each.mesh, own_mesh, each.mask)))
-            for each in self.taken(prefix)
+            AdvertisedRoute((*each.route.hops, self._hop(each.mesh, own_mesh, each.mask)))
+            for each in self.chosen(prefix)
             # Other nodes would reject a route with more hops.
-            if each.mesh != mesh and self._meshes[each.mesh].bridged and len(each.path.hops) < MAX_HOPS
+            if each.mesh != mesh and self._meshes[each.mesh].bridged and len(each.route.hops) < MAX_HOPS
         )
         return Advertisement(prefix, routes) if routes else None
 

@@ -20,9 +20,9 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
+from smeg.model.advertised_routes import Advertisements
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from smeg.model.paths import Advertisements
 from smeg.model.route_policy import MeshPolicy
 from smeg.routing.advertisement_labels import is_for_routes
 from smeg.routing.member_advertisements import GrantHere, MemberAdvertisements

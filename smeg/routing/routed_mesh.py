@@ -13,9 +13,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
+from smeg.model.advertised_routes import Advertisement, may_advertise
 from smeg.model.ipv4 import network_of
 from smeg.model.load_sharing import DEFAULT
-from smeg.model.paths import Advertisement, may_advertise
 from smeg.model.route_policy import MeshPolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
@@ -145,13 +145,13 @@ class RoutedMesh:
         if self.own_table is None:
             return
         for prefix in sorted(self.own_table.settle(schedule)):
-            routes = chosen_routes(self._own, prefix, self.own_table.taken(prefix), shard_bits)
+            routes = chosen_routes(self._own, prefix, self.own_table.chosen(prefix), shard_bits)
             found = tuple(route for _, route in routes if route.via != self._own)
             self._routes_sent &= not _set(self._own_routes, prefix, found if prefix != DEFAULT else ())
 
     def may_advertise(self, advertisement: Advertisement) -> bool:
         """Whether the user's filter and this node's certificate allow it. Updates `refused`."""
-        prefix, first = advertisement.prefix, advertisement.paths[0].hops[0]
+        prefix, first = advertisement.prefix, advertisement.routes[0].hops[0]
         is_behind = not first.mesh and first.node == self._own
         # A default route from another member is only for this node. Others choose their exits themselves.
         if not (is_behind if prefix == DEFAULT else self.policy.exports.passes(prefix)):
@@ -202,7 +202,7 @@ class RoutedMesh:
         through = [
             prefix
             for prefix, advertisement in self.published.items()
-            if any(route.hops[-1].mesh == mesh for route in advertisement.paths)
+            if any(route.hops[-1].mesh == mesh for route in advertisement.routes)
         ]
         for prefix in through:
             del self.published[prefix]

@@ -93,7 +93,7 @@ def known_entities(
         key, name = wireguard_text(client.wireguard), client.name
         alias = f"{name}.{members[peer].record.name}"
         # Only the phone's peer sees this IPv4 address. Other members see the address of the peer instead.
-        own = IPv6Network(address), IPv4Network(ipv4.device_address(mesh, client.wireguard))
+        own = IPv6Network(address), IPv4Network(ipv4.static_client_address(mesh, client.wireguard))
         found.append(Entity(Kind.PHONE, key, name, own, frozenset((peer,)), alias))
     return (*found, *_networks(whole, members, annexes), replace(INTERNET_ENTITY, via=_exits(members, annexes)))
 

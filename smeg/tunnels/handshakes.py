@@ -63,7 +63,7 @@ class HandshakeStarter:
         planner = self._planner
         if before == planner.relayed:
             return
-        stats = self._interface.handshakes() or {}
+        stats = self._interface.read_stats() or {}
         rerouted = unknown_to_relays(planner.view.members, before, planner.relayed, stats)
         direct = planner.wireguard_keys(before.keys() - planner.relayed.keys())
         self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.open}
@@ -103,7 +103,7 @@ class HandshakeStarter:
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
         is_client, can_dial = self._planner.is_client(), self._interface.can_dial
-        stats = (self._interface.handshakes() if is_client or restarts else None) or {}
+        stats = (self._interface.read_stats() if is_client or restarts else None) or {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
         current = {key: stats[key].endpoint if is_client and key in stats else None for key in keepalives}

@@ -16,20 +16,20 @@ from smeg.documents.keys import NodeKey
 from smeg.model.device import Quality
 from smeg.tunnels.path_size import MIN_MTU, SMALL, PathSize
 
-EVERY = 5.0
+ECHO_INTERVAL = 5.0
 """Seconds between two echoes."""
-LATE = 5.0
+ECHO_TIMEOUT = 5.0
 """Seconds after which an echo counts as lost."""
-LAST = 20
+ECHOES_AVERAGED = 20
 """echoes from which the time and the loss are computed."""
-BROKEN = 5
+OUTAGE_ECHOES = 5
 """echoes in a row without an answer after which a path counts as interrupted. When it works again, the earlier echoes
 are forgotten, so they do not count as loss."""
 USED_FOR = 30.0
 """Seconds after the last packet for which a path counts as in use."""
-KEEP = 600.0
+REMEMBER_SIZE_FOR = 600.0
 """Seconds after that for which the packet size of a path is remembered."""
-MOST = 32
+MAX_MEASURED = 32
 """paths that are measured or remembered."""
 
 
@@ -52,11 +52,15 @@ class _Path:
     echo_at: float = -inf
     waiting: dict[int, tuple[int, float]] = field(default_factory=dict)
     """Echoes without an answer so far: the size of each, and when it was sent."""
-    times: deque[float | None] = field(default_factory=lambda: deque(maxlen=LAST))
+    times: deque[float | None] = field(default_factory=lambda: deque(maxlen=ECHOES_AVERAGED))
     """The round-trip times of the last small echoes in seconds. None for one that was lost."""
 
     def deadline(self) -> float:
-        return self.used_at + USED_FOR + KEEP if self.is_idle else min(self.echo_at, self.size.next_deadline())
+        return (
+            self.used_at + USED_FOR + REMEMBER_SIZE_FOR
+            if self.is_idle
+            else min(self.echo_at, self.size.next_deadline())
+        )
 
     def restart(self) -> None:
         """Measure again: the path may be another one now."""
@@ -66,7 +70,7 @@ class _Path:
 
     def expire(self, now: float) -> None:
         for number, (size, at) in list(self.waiting.items()):
-            if now - at >= LATE:
+            if now - at >= ECHO_TIMEOUT:
                 del self.waiting[number]
                 # Before the first answer the tunnel may not be ready yet.
                 if size == SMALL and self.times:
@@ -100,7 +104,7 @@ class MeasuredPaths:
     def _has_room(self) -> bool:
         """Whether one more path can be measured. If necessary, forgets the path that has not been used for the longest
         time."""
-        if len(self._paths) < MOST:
+        if len(self._paths) < MAX_MEASURED:
             return True
         oldest = min(self._paths, key=lambda key: self._paths[key].used_at)
         if not self._paths[oldest].is_idle:
@@ -120,12 +124,12 @@ class MeasuredPaths:
             path.expire(now)
             path.is_idle = now - path.used_at >= USED_FOR
             if path.is_idle:
-                if now - path.used_at >= USED_FOR + KEEP:
+                if now - path.used_at >= USED_FOR + REMEMBER_SIZE_FOR:
                     del self._paths[key]
                 continue
             sizes = path.size.due(now)
             if now >= path.echo_at or SMALL in sizes:
-                path.echo_at = now + EVERY
+                path.echo_at = now + ECHO_INTERVAL
                 sizes = [*(size for size in sizes if size != SMALL), SMALL]
             for size in sizes:
                 echo = Echo(key, next(self._numbers), size)
@@ -140,7 +144,7 @@ class MeasuredPaths:
         if path is None or not size:
             return
         if size == SMALL:
-            if [*path.times][-BROKEN:] == [None] * BROKEN:
+            if [*path.times][-OUTAGE_ECHOES:] == [None] * OUTAGE_ECHOES:
                 path.times.clear()
                 path.waiting = {later: sent for later, sent in path.waiting.items() if later > number}
             path.times.append(seconds)

@@ -69,7 +69,7 @@ class PathMeter:
         for address, number, seconds in self._underlay.echoes():
             key = members.at(address)
             if key is not None and number == HOST_PING:
-                out.append(m.HostAnswers(self._reported.mesh, key))
+                out.append(m.HostProbeAnswered(self._reported.mesh, key))
             elif key is not None:
                 self._paths.answered(key, number, seconds)
         for echo in self._paths.due(now):

@@ -60,7 +60,7 @@ class TunnelMonitor:
         self._trials = EndpointTrials(interface.public_key, self._slack)
         self._udp = UdpTests(interface.private_key, entropy, wall, self._slack)
         self._probes = PathProbes(interface.private_key, entropy)
-        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.handshakes, clock)
+        self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._trials, self._slack)
         self._meter = PathMeter(interface, planner, underlay)
         self._wake_on = descriptors.part()
@@ -107,15 +107,15 @@ class TunnelMonitor:
                 self.poll_soon(now)
             case m.PairMoved():
                 self.port.end_sessions(*self._planner.wireguard_keys((message.one, message.other)).values())
-            case m.HostAsked():
+            case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
-            case m.HandshakesAsked():
+            case m.PeerStatsNeeded():
                 self.poll_soon(now)
 
     def _open_tunnels(self) -> list[bytes]:
         """All peers, except relayed ones without a session."""
         relayed = self._planner.relayed_keys()
-        stats = (self._interface.handshakes() or {}) if relayed else {}
+        stats = (self._interface.read_stats() or {}) if relayed else {}
         return [key for key in self._interface.planned if key not in relayed or has_session(stats.get(key))]
 
     def _paths_changed(self, now: float) -> None:
@@ -194,7 +194,7 @@ class TunnelMonitor:
 
     def _poll(self, now: float) -> list[Message]:
         self._poll_at = now + self._interval * (IDLE_FACTOR if self._is_idle else 1)
-        planner, view, stats = self._planner, self._planner.view, self._interface.handshakes()
+        planner, view, stats = self._planner, self._planner.view, self._interface.read_stats()
         if stats is None:
             self._unreadable_until = now + FAST_POLL
             return []
@@ -217,7 +217,7 @@ class TunnelMonitor:
         self._interface.send_keepalives(self._udp.reminders(view, planned, stats, now))
         self._interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, planned))
         self._poll_fast_while_connecting(now)
-        out = [m.HandshakesSeen(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
+        out = [m.PeerStatsRead(self._mesh, stats), *self._report_tunnels(stats, now), *self._report_traffic(active)]
         worked = planner.endpoints.newly_worked(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 

@@ -17,14 +17,14 @@ SMALL = 64
 """Bytes of a packet that gets through on every path that works."""
 STEP = 20
 """Bytes between two sizes that are tried."""
-ANSWER = 1.0
+ANSWER_TIMEOUT = 1.0
 """Seconds to wait for an answer. On a slow line it is twice the round-trip time."""
 CONGESTED_RETRIES = 6
-"""Retries before the size is lowered, if a round trip takes longer than `ANSWER`. The reason may be a full queue, which
-drops large packets and still has room for small ones."""
-CHECK = 15.0
+"""Retries before the size is lowered, if a round trip takes longer than `ANSWER_TIMEOUT`. The reason may be a full
+queue, which drops large packets and still has room for small ones."""
+CHECK_INTERVAL = 15.0
 """Seconds between two checks whether packets of the found size still get through."""
-RAISE = 600.0
+RAISE_INTERVAL = 600.0
 """Seconds until larger packets are tried again (PMTU_RAISE_TIMER)."""
 
 
@@ -62,7 +62,7 @@ class PathSize:
             self._evaluate(now)
         if now < self._at:
             return []
-        self._sent_at, self._at = now, now + max(ANSWER, 2 * self.round_trip)
+        self._sent_at, self._at = now, now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
         search = self._missed or now >= self._raises_at
         return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL] if search else [self.size]
@@ -75,15 +75,15 @@ class PathSize:
 
     def _evaluate(self, now: float) -> None:
         self._sent_at, best = None, max(self._answered, default=0)
-        retries = CONGESTED_RETRIES if self.round_trip > ANSWER else 1 if best >= MIN_MTU else 2
+        retries = CONGESTED_RETRIES if self.round_trip > ANSWER_TIMEOUT else 1 if best >= MIN_MTU else 2
         if best < self.size and self._missed < retries:
             # A few packets may be lost by chance. Next time all sizes are tried.
             self._missed += 1
             return
-        self._missed, self._at = 0, now + CHECK
+        self._missed, self._at = 0, now + CHECK_INTERVAL
         if best == 0:
             # Not even a small packet was answered, so the size is not the reason.
             return
         if best != self.size or now >= self._raises_at:
-            self._raises_at = now + RAISE if best < self._mtu else inf
+            self._raises_at = now + RAISE_INTERVAL if best < self._mtu else inf
         self.size = best

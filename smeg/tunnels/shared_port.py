@@ -57,7 +57,7 @@ class SharedPort:
         """The interface has this port."""
         self.forget()
         self._port = port
-        self._flows = frozenset(port.left())
+        self._flows = frozenset(port.offloaded_flows())
         if self._flows:
             self._table.set_endpoints(self._read_stats() or {}, (), self._clock())
             self._table.resume(self._flows, self._clock())
@@ -106,7 +106,7 @@ class SharedPort:
         flows = frozenset(self._table.flows())
         if flows != self._flows:
             self._flows = flows
-            port.speed_up(flows)
+            port.offload(flows)
 
     def _update_filter(self, port: WireGuardPort) -> None:
         """Receive the data of new sessions, before the ends know that they have one."""
@@ -114,7 +114,7 @@ class SharedPort:
         if sessions != self._sessions:
             self._offload_at = self._offload_at or max(self._clock() + OFFLOAD_DELAY, self._paused_until)
             self._sessions = sessions
-            port.take(sessions)
+            port.receive_sessions(sessions)
 
     def end_sessions(self, one: bytes, other: bytes) -> None:
         """The packets between these two members take another path from now on."""

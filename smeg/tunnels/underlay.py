@@ -21,13 +21,13 @@ class WireGuardPort(Protocol):
     def descriptors(self) -> tuple[int, ...]:
         """These can be read when packets have arrived."""
 
-    def take(self, sessions: Collection[int]) -> None:
+    def receive_sessions(self, sessions: Collection[int]) -> None:
         """Receive the data packets with these session numbers, too."""
 
-    def speed_up(self, flows: Collection[Flow]) -> None:
+    def offload(self, flows: Collection[Flow]) -> None:
         """Have the kernel pass on these packets, as far as it can. The others are still received here."""
 
-    def left(self) -> Collection[Flow]:
+    def offloaded_flows(self) -> Collection[Flow]:
         """The packets that the kernel still passes on for an earlier daemon."""
 
     def forget(self) -> None:

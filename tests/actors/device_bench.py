@@ -175,9 +175,9 @@ class Bench:
             own = found[OWN.key]
             grant = replace(own.certified.grant, role=NodeRole.CLIENT)
             found = found.change({OWN.key: replace(own, certified=replace(own.certified, grant=grant))})
-        self.hear(m.MembersChanged(HOME.id, 1, found))
+        self.on_message(m.MembersChanged(HOME.id, 1, found))
 
-    def hear(self, message: Message) -> None:
+    def on_message(self, message: Message) -> None:
         self._address.tell(message)
 
     def run(self, seconds: float) -> None:

@@ -17,7 +17,7 @@ from actors.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.config.configuration import defaults
 from smeg.core import Message
-from smeg.device.desired_state import View, wanted
+from smeg.device.desired_state import View, desired_state
 from smeg.errors import Problem
 from smeg.local.settings import Keys
 from smeg.model.members import Members
@@ -28,9 +28,9 @@ HOME = MadeMesh("home")
 OWN = HOME.founder("own")
 DESK = Desk(HOME.id)
 DESK.take(OWN.documents())
-PLAN = wanted(View(HOME.id, OWN.key, DESK.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
+PLAN = desired_state(View(HOME.id, OWN.key, DESK.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
 assert PLAN is not None
-KNOWN = m.MeshKnown(HOME.id, "home", "starting")
+KNOWN = m.MeshAnnounced(HOME.id, "home", "starting")
 STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
 MEMBERS = m.MembersChanged(HOME.id, 1, DESK.members)
 APPLIED = m.DeviceApplied(HOME.id, 1, PLAN)

@@ -72,7 +72,7 @@ def test_routes_are_planned_at_once_also_while_it_rests() -> None:
     bench.say(THERE)
     bench.run(0.0)
     assert len(bench.device.planned) == before, "it rests"
-    bench.hear(m.RoutesChanged(HOME.id, 2, (), ()))
+    bench.on_message(m.RoutesChanged(HOME.id, 2, (), ()))
     bench.run(0.0)
     assert len(bench.device.planned) == before + 1
 
@@ -106,11 +106,11 @@ def test_nothing_is_turned_on_while_nobody_relies_on_it() -> None:
 
 def test_for_clients_packets_are_forwarded_only_while_relays_have_to_decrypt_them() -> None:
     bench = Bench(FEW)
-    bench.hear(m.MembersChanged(HOME.id, 2, with_a_client(FEW)))
+    bench.on_message(m.MembersChanged(HOME.id, 2, with_a_client(FEW)))
     bench.run(1.0)
     assert bench.device.turned_on == []
     members = with_a_client(FEW)
-    bench.hear(m.MembersChanged(HOME.id, 3, older(members, members)))
+    bench.on_message(m.MembersChanged(HOME.id, 3, older(members, members)))
     bench.run(1.0)
     assert bench.device.turned_on == [Setting.INTERFACE]
     assert warnings(bench) == []
@@ -166,7 +166,7 @@ def test_a_client_that_is_connected_with_again_sends_something_over_every_open_t
     roamed = {key: replace(peer, endpoint=THERE) for key, peer in tunnels.items()}
     bench.device.apply(tuple(map(SetPeer, roamed.values())))
     bench.forget()
-    bench.hear(m.LinkRestored(HOME.id, OTHER.key))
+    bench.on_message(m.LinkRestored(HOME.id, OTHER.key))
     bench.run(1.0)
     assert {peer.public_key for peer in bench.device.set} == through_nat
     for key in through_nat:
@@ -181,14 +181,14 @@ def test_a_client_pings_a_member_that_is_back_to_test_their_session() -> None:
     """After a restart, the other member has lost the session. It cannot start a handshake, because it does not know the
     endpoint of a client behind NAT. So the client sends it an echo request."""
     bench = Bench(4, client=True)
-    bench.hear(m.LinkRestored(HOME.id, OTHER.key))
+    bench.on_message(m.LinkRestored(HOME.id, OTHER.key))
     bench.run(1.0)
     assert bench.names.echoed == [members(4)[OTHER.key].address]
 
 
 def test_a_peer_that_is_connected_with_again_sends_nothing_for_that() -> None:
     bench = Bench(4)
-    bench.hear(m.LinkRestored(HOME.id, OTHER.key))
+    bench.on_message(m.LinkRestored(HOME.id, OTHER.key))
     bench.run(1.0)
     assert bench.device.set == []
 
@@ -248,10 +248,10 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
     bench = begun_again()
     assert bench.device.planned == []
     assert leads_beyond(bench)
-    bench.hear(m.RoutesChanged(HOME.id, 1, WAY))
+    bench.on_message(m.RoutesChanged(HOME.id, 1, WAY))
     bench.run(1.0)
     assert bench.device.planned == [], "the tunnels of devices would go"
-    bench.hear(m.StaticsServed(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
     bench.run(0.0)
     assert len(bench.device.planned) == 1
     assert leads_beyond(bench)
@@ -260,8 +260,8 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
 
 def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_known() -> None:
     bench = begun_again()
-    bench.hear(m.StaticsServed(HOME.id, 1, ()))
-    bench.hear(m.RoutesChanged(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
+    bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
     bench.run(0.0)
     assert bench.device.read().unmarked_routes == ()
     assert not leads_beyond(bench)
@@ -285,7 +285,7 @@ class LeftAsItShouldBe(Bench):
 
 def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench = LeftAsItShouldBe(2, runs=0.0)
-    bench.hear(m.StaticsServed(HOME.id, 1, ()))
-    bench.hear(m.RoutesChanged(HOME.id, 1, ()))
+    bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
+    bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
     bench.run(NEW)
     assert [found.plan for found in bench.heard if isinstance(found, m.DeviceApplied)] == [bench.device.read()]

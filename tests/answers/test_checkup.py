@@ -19,7 +19,7 @@ from smeg.answers.checkup import CHECKS, OVERHEAD, DaemonFacts, Facts, Finding, 
 from smeg.answers.findings import Firewall, MeshTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
-from smeg.edges.system.host import facts
+from smeg.edges.system.host_facts import facts
 from smeg.errors import Problem
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
@@ -45,7 +45,7 @@ WELL = Facts(
     ipv6=True,
     ipv6_disabled=False,
     forwarding=False,
-    forced=True,
+    can_forward_per_interface=True,
     listening={("tcp", 51800): "", ("udp", 51820): ""},
     synchronised=True,
     wall=2.0,
@@ -88,7 +88,12 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
 @pytest.mark.parametrize(
     ("changes", "text", "topic", "state"),
     [
-        ({"daemon": None, "silent": Problem("daemon-not-running", "nobody", "start it")}, "", "daemon", State.WARNING),
+        (
+            {"daemon": None, "daemon_error": Problem("daemon-not-running", "nobody", "start it")},
+            "",
+            "daemon",
+            State.WARNING,
+        ),
         ({"daemon": DaemonFacts("0.9", 51800)}, "", "version", State.WARNING),
         ({"daemon": DaemonFacts("1.0", 1, (("no device", ""),))}, "", "daemon", State.WRONG),
         ({"module": None}, "", "wireguard", State.WRONG),
@@ -107,14 +112,14 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"daemon": None, "net_admin": False}, "", "permission", State.WARNING),
         ({"ipv6": False}, "", "ipv6", State.WRONG),
         ({"ipv6_disabled": True}, "", "ipv6", State.WRONG),
-        ({"forced": False}, "", "forwarding", State.WARNING),
-        ({"forced": False}, "advertiseRoutes: true", "forwarding", State.WRONG),
-        ({"forced": False}, "meshes: {a: {advertiseRoutes: true}}", "forwarding", State.WRONG),
+        ({"can_forward_per_interface": False}, "", "forwarding", State.WARNING),
+        ({"can_forward_per_interface": False}, "advertiseRoutes: true", "forwarding", State.WRONG),
+        ({"can_forward_per_interface": False}, "meshes: {a: {advertiseRoutes: true}}", "forwarding", State.WRONG),
         ({}, "advertiseDefaults: true", "forwarding", State.WRONG),
         ({}, "advertiseDefaults: true\nforwarding: host", "forwarding", State.GOOD),
         ({"forwarding": True}, "advertiseDefaults: true", "forwarding", State.GOOD),
-        ({"forced": False}, "role: client", "forwarding", State.GOOD),
-        ({"forced": False}, "metered: true", "forwarding", State.GOOD),
+        ({"can_forward_per_interface": False}, "role: client", "forwarding", State.GOOD),
+        ({"can_forward_per_interface": False}, "metered: true", "forwarding", State.GOOD),
         ({"daemon": None, "listening": {("tcp", 51800): "in use"}}, "metered: true", "ports", State.GOOD),
         ({"daemon": None, "listening": {("tcp", 51800): "in use"}}, "", "ports", State.WRONG),
         ({"daemon": None, "listening": {("udp", 51820): "in use"}}, "", "ports", State.WARNING),
@@ -143,8 +148,18 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"firewalls": (Firewall("ufw", False, outgoing=("ufw allow out 1/tcp",)),)}, "", "firewall", State.WARNING),
         ({"firewall_errors": ("not permitted",)}, "", "firewall", State.UNKNOWN),
         ({"names": {"a.example": "no such name", "b.example": ""}}, "", "dns", State.WRONG),
-        ({"unasked": "no such name", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",))}, "", "dns", State.WARNING),
-        ({"unasked": "", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",)), "names": {}}, "", "dns", State.GOOD),
+        (
+            {"resolver_error": "no such name", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",))},
+            "",
+            "dns",
+            State.WARNING,
+        ),
+        (
+            {"resolver_error": "", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",)), "names": {}},
+            "",
+            "dns",
+            State.GOOD,
+        ),
     ],
 )
 def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, state: State) -> None:
@@ -206,7 +221,7 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
             "tun": st.sampled_from(["", "denied", None]),
             "ipv6": st.booleans(),
             "forwarding": st.booleans(),
-            "forced": st.booleans(),
+            "can_forward_per_interface": st.booleans(),
             "synchronised": st.sampled_from([True, False, None]),
             "link": st.none() | st.tuples(st.just("eth0"), st.integers(576, 9000)),
             "addresses": st.sampled_from([(), ("10.0.0.1",), ("2600::1",)]),

@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.metrics import Process
 from smeg.answers.problems import UNREACHABLE_AFTER
-from smeg.device.desired_state import View, wanted
+from smeg.device.desired_state import View, desired_state
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
@@ -41,7 +41,7 @@ class FedDashboard:
             desk.take([*node.certificates, node.record(1, record).raw])
         self.members = desk.members
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
-        self.feed(m.MeshKnown(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
+        self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
         self.change()
 
     def feed(self, *messages: Any, wall: int = WALL) -> None:
@@ -57,7 +57,7 @@ class FedDashboard:
         wall: int = WALL,
     ) -> None:
         view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, detours=hops or {})
-        plan = wanted(view, lambda members: [ENDPOINT for _ in members])
+        plan = desired_state(view, lambda members: [ENDPOINT for _ in members])
         seen = {
             member.certified.wireguard: PeerStats(LOCAL if key in (tcp or {}) else ENDPOINT, 3.0, 0, 0)
             for key, member in self.members.items()
@@ -68,7 +68,7 @@ class FedDashboard:
             m.TunnelsSeen(HOME.id, 2, silent or {}),
             m.PathsChanged(HOME.id, 2, hops or {}),
             m.TcpTunnels(HOME.id, 2, tcp or {}),
-            m.HandshakesSeen(HOME.id, seen),
+            m.PeerStatsRead(HOME.id, seen),
             m.DeviceApplied(HOME.id, 2, plan),
             wall=wall,
         )
@@ -200,7 +200,7 @@ def test_a_client_is_healthy_while_its_relay_reaches_a_peer_for_it() -> None:
     fed = FedDashboard(OWN)
     other = next(node for node in OTHERS if fed.paths()[node.label] == "relay")
     fed.change(silent={other.key: m.Silence(NOW - 60, (ENDPOINT,))})
-    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), unheard=frozenset({other.key})))
+    fed.feed(m.LivenessChanged(HOME.id, 3, 1, None, frozenset(), timed_out_peers=frozenset({other.key})))
     (row,) = [row for row in fed.dashboard.members("home", None, WALL, NOW)["members"] if row["name"] == other.label]
     assert (row["state"], row["path"]) == ("alive", "relay")
     assert fed.why(other.label)["reason"] == "this node is a client, and an attempt at a direct tunnel failed"

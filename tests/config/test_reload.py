@@ -100,7 +100,7 @@ def said(policies: list[RoutePolicy]) -> tuple[object, ...]:
         world.wait(10.0)
     meshes = (world["a"], world["b"])
     advertisements = {
-        mesh.id: {prefix: o.paths for prefix, o in node.advertisements[mesh.id].advertisements.items()}
+        mesh.id: {prefix: o.routes for prefix, o in node.advertisements[mesh.id].advertisements.items()}
         for mesh in meshes
     }
     daemons = (node, world.daemons["far"])

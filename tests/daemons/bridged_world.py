@@ -20,7 +20,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.core import Message
-from smeg.model.paths import MAX_HOPS
+from smeg.model.advertised_routes import MAX_HOPS
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 ALL_PAIRS = 150
@@ -98,8 +98,8 @@ class Bridge(Host):
 
     world: BridgedWorld
 
-    def hear(self, message: Message) -> None:
-        super().hear(message)
+    def on_message(self, message: Message) -> None:
+        super().on_message(message)
         match message:
             case m.DeviceApplied():
                 self.world.applied(self, message)

@@ -29,7 +29,7 @@ class Home:
         self.nat = Nat(world, 1)
         hosts = [self.nat.host, world.host("c2"), world.host("c3")]
         for host in hosts[1:]:
-            self.nat.take_in(host)
+            self.nat.add_host(host)
         self.server, *self.inner = (
             Node(host, backend, role=None, publicEndpoint=None) for host in (world.host("server"), *hosts)
         )

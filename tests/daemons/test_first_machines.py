@@ -105,7 +105,7 @@ def test_behind_a_router_that_opens_ports_everything_is_pasted(world: World) -> 
     machines = Machines(world)
     first, second = recipes("README.md")["Start"]
     home = Nat(world, 1, machines["one"])
-    home.take_in(machines["beside"])
+    home.add_host(machines["beside"])
     router = OpeningRouter(home, "NAT-PMP")
     router.start(2)
     machines["elsewhere"].run(["ip", "address", "flush", "dev", "eth0"])

@@ -48,7 +48,7 @@ def test_a_packet_that_goes_in_a_loop_is_found() -> None:
         packets.put(own, "mesh", state(own, address, **{following: WIDE}))
     walk = packets.walk("a", IPv6Address("fd00::a"), IPv6Address("fd00::99"))
     # Each host accepts packets from this source only from the peer to which it would send the answers.
-    assert (walk.end, walk.hosts) == (End.NOT_TAKEN, ("a", "b"))
+    assert (walk.end, walk.hosts) == (End.NOT_ACCEPTED, ("a", "b"))
     for own, address, before, after in (("a", "fd00::a/128", "c", "b"), ("b", "fd00::b/128", "a", "c"),
                                         ("c", "fd00::c/128", "b", "a")):  # fmt: skip
         packets.put(own, "mesh", state(own, address, **{before: IPv6Network("::/128"), after: WIDE}))

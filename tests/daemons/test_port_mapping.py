@@ -31,7 +31,7 @@ def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(spoken: str) -> 
         peer = Node(world.host("peer"), backend, publicEndpoint=OUTSIDE.format(1))
         nat = Nat(world, 1)
         second = world.host("second")
-        nat.take_in(second)
+        nat.add_host(second)
         inner = [Node(host, backend, role="auto", portMapping=True) for host in (nat.host, second)]
         peer.host.run(["ip", "address", "flush", "dev", "eth0"])
         peer.host.run(["ip", "address", "add", f"{OUTSIDE.format(1)}/24", "dev", "eth0"])

@@ -10,9 +10,9 @@ from ipaddress import IPv6Interface, IPv6Network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.desired_state import View, joined, wanted
+from smeg.device.desired_state import View, desired_state, joined
 from smeg.device.older.hops import older_hops
-from smeg.device.relays import tunnels
+from smeg.device.relays import relays_of
 from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import FormerKey, Role
 from smeg.documents.endpoints import Endpoint
@@ -74,7 +74,7 @@ def device(
     own: Node, known: Members, pruned: frozenset[NodeKey] = frozenset(), behind: Behind | None = None
 ) -> DeviceState:
     view = View(MESH.id, own.key, known, pruned, routed(known, behind or {}, pruned), 51820, 1420, 25)
-    made = wanted(view, nowhere)
+    made = desired_state(view, nowhere)
     assert made is not None
     return made
 
@@ -125,10 +125,10 @@ def test_a_tunnel_has_the_endpoint_of_its_member_and_a_keepalive_or_the_endpoint
     known = known.change(
         {key: replace(each, record=replace(each.record, wireguard=(places[key],))) for key, each in known.items()}
     )
-    state = wanted(View(MESH.id, me, known, pruned, (), 51820, 1420, 25), first_place)
+    state = desired_state(View(MESH.id, me, known, pruned, (), 51820, 1420, 25), first_place)
     assert state is not None
     for key in known.keys() - pruned - {me}:
-        carriers = {at: tunnels(known[at], known, pruned) for at in (me, key) if known[at].role is Role.CLIENT}
+        carriers = {at: relays_of(known[at], known, pruned) for at in (me, key) if known[at].role is Role.CLIENT}
         if None in carriers.values():
             continue
         peer = state.peers[known[key].certified.wireguard]
@@ -178,7 +178,7 @@ def test_a_former_address_is_reached_with_its_own_key_or_as_the_present_one(
     known, pruned = rekeyed(members(), moved), frozenset(nodes()[index].key for index in dead - {own})
     me = known[nodes()[own].key]
     view = View(MESH.id, me.key, known, pruned, (), 51820, 1420, 25)
-    before, state = wanted(view, nowhere), wanted(replace(view, rekeyed=known.rekeyed), nowhere)
+    before, state = desired_state(view, nowhere), desired_state(replace(view, rekeyed=known.rekeyed), nowhere)
     assert before is not None
     assert state is not None
     assert known.rekeyed == {nodes()[index].key for index in moved}
@@ -257,7 +257,7 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
         for found in (forwarded, sent)
     )
     view = View(MESH.id, own.key, known, pruned, routes, 51820, 1420, 25, own_routes)
-    state = wanted(view, nowhere)
+    state = desired_state(view, nowhere)
     assert state is not None
     given_ = allowed(state)
     ways = view.hops
@@ -280,7 +280,7 @@ def test_a_route_within_the_mesh_itself_is_nobodys() -> None:
     me, low, high = [key for key, member in known.items() if member.role is Role.PEER][:3]
     stolen = Route(IPv6Network(known[low].address), high)
     view = View(MESH.id, me, known, frozenset(), (stolen,), 51820, 1420, 25, (Route(OVERLAY, high),))
-    state = wanted(view, nowhere)
+    state = desired_state(view, nowhere)
     assert state is not None
     assert allowed(state)[stolen.prefix] == known[low].certified.wireguard
     assert state.own_routes == ()
@@ -293,7 +293,7 @@ def test_a_prefix_that_holds_the_address_of_a_member_is_kept_from_the_packets_th
 
     def made(place: str) -> DeviceState:
         known[third] = replace(known[third], record=replace(known[third].record, wireguard=(Endpoint(place, 1),)))
-        state = wanted(View(MESH.id, me, Members.of(known), frozenset(), (route,), 51820, 1420, 25), nowhere)
+        state = desired_state(View(MESH.id, me, Members.of(known), frozenset(), (route,), 51820, 1420, 25), nowhere)
         assert state is not None
         return state
 
@@ -309,7 +309,7 @@ def test_a_prefix_that_holds_the_address_of_a_member_is_kept_from_the_packets_th
 def test_a_node_that_is_no_member_has_no_desired_state() -> None:
     stranger = MESH.founder("stranger")
     view = View(MESH.id, stranger.key, members(), frozenset(), (), 1, 1420, 0)
-    assert wanted(view, nowhere) is None
+    assert desired_state(view, nowhere) is None
 
 
 def test_of_two_members_at_one_address_the_lower_key_keeps_it() -> None:

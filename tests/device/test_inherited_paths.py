@@ -7,9 +7,9 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.derived_paths import paths
-from smeg.device.desired_state import View, wanted
-from smeg.device.inherited_paths import left_paths
+from smeg.device.derived_paths import derive_paths
+from smeg.device.desired_state import View, desired_state
+from smeg.device.inherited_paths import inherited_paths
 from smeg.documents.keys import NodeKey
 from tests.builders import QUICK
 from tests.device.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_place, peers
@@ -24,7 +24,7 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
     """A node, and its possible agreements: tunnels where one end is a client, and relays between peers."""
     own = draw(st.sampled_from(peers() + clients()))
     members = draw(ANY_AGE)
-    derived = paths(members[own], members, NOBODY, {}, ())
+    derived = derive_paths(members[own], members, NOBODY, {}, ())
     direct = [key for key in peers() + clients() if key != own and derived.first(key) != key]
     agreed = {key: key for key in (draw(st.sets(st.sampled_from(direct))) if direct else ())}
     if own in peers():
@@ -39,15 +39,15 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
 def test_the_interface_shows_what_was_agreed_on_and_nothing_else(drawn: tuple[View, dict[NodeKey, NodeKey]]) -> None:
     view, agreed = drawn
     dialled = {key: () for key, hop in agreed.items() if key == hop}
-    left = wanted(replace(view, detours=agreed, dialled=dialled), first_place)
+    left = desired_state(replace(view, detours=agreed, dialled=dialled), first_place)
     assert left is not None
-    assert left_paths(view, left.peers.values()) == agreed
+    assert inherited_paths(view, left.peers.values()) == agreed
 
 
 def test_a_dead_or_moved_member_is_not_taken_for_an_agreed_path() -> None:
     for own in peers():
-        before = wanted(view_of(own), first_place)
+        before = desired_state(view_of(own), first_place)
         assert before is not None
         for dead in peers():
             view = replace(view_of(own), pruned=frozenset({dead}) - {own})
-            assert all(key == hop in clients() for key, hop in left_paths(view, before.peers.values()).items())
+            assert all(key == hop in clients() for key, hop in inherited_paths(view, before.peers.values()).items())

@@ -29,7 +29,7 @@ def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> Interface
     behind: tuple[IPv6Network, ...] = ()
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25, behind=behind)
     made = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
-    made.update(m.LinksMade(HOME.id, 1, gossip))
+    made.update(m.HostsReached(HOME.id, 1, gossip))
     made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(desk.members.items()))))
     return made
 

@@ -40,7 +40,7 @@ class Underlay:
         self.asked.append(endpoints)
         return tuple(found for each in endpoints if (found := self.leads.get(each, each)) in self.reached)
 
-    def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None: ...
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None: ...
 
 
 @cache

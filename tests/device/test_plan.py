@@ -12,8 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from smeg.device.interface_model import InterfaceModel, simulate
 from smeg.device.plan import batches, difference, plan
-from smeg.device.simulated import Simulated, simulate
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.model.device import (
@@ -104,7 +104,7 @@ def test_applying_the_difference_gives_what_is_wanted(
 def test_an_interface_that_is_followed_through_several_plans_is_what_it_would_be_if_it_were_read(
     moments: list[DeviceState],
 ) -> None:
-    followed = Simulated(moments[0])
+    followed = InterfaceModel(moments[0])
     for wanted in moments[1:]:
         read = followed.state()
         operations = plan(followed, wanted, {})

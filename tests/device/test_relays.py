@@ -13,8 +13,8 @@ from itertools import permutations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.desired_state import View, wanted
-from smeg.device.relays import RETURN_AFTER, RelayChoice, Relays, tunnels
+from smeg.device.desired_state import View, desired_state
+from smeg.device.relays import RETURN_AFTER, RelayChoice, Relays, relays_of
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -80,7 +80,7 @@ def fabric_of(views: Mapping[NodeKey, tuple[Members, Container[NodeKey]]], route
     devices: dict[NodeKey, DeviceState] = {}
     for key, (members, dead) in views.items():
         pruned = frozenset(other for other in members if other in dead)
-        device = wanted(View(MESH.id, key, members, pruned, routes, 51820, 1420, 25), first_place)
+        device = desired_state(View(MESH.id, key, members, pruned, routes, 51820, 1420, 25), first_place)
         assert device is not None
         devices[key] = device
     return Fabric(everybody(), devices)
@@ -187,7 +187,7 @@ def test_relays_that_decrypt_and_the_client_itself_find_the_same_one_and_it_has_
     live = [key for key in members if key not in pruned]
     fabric = fabric_of({key: (members, pruned) for key in live})
     for client in (key for key in live if members[key].role is Role.CLIENT):
-        found = tunnels(members[client], members, pruned)
+        found = relays_of(members[client], members, pruned)
         if found is None:
             assert not any(members[key].role is Role.PEER for key in live)
             continue
@@ -212,13 +212,13 @@ def test_when_a_carrier_dies_the_warm_one_takes_over_and_nobody_elses_moves(
     client: int, vias: dict[int, list[int]], dead: frozenset[int]
 ) -> None:
     members, pruned = going(vias), keys(dead)
-    before = tunnels(members[clients()[client]], members, pruned)
+    before = relays_of(members[clients()[client]], members, pruned)
     if before is None:
         return
-    after = tunnels(members[clients()[client]], members, pruned | {before.relay})
+    after = relays_of(members[clients()[client]], members, pruned | {before.relay})
     assert (after.relay if after is not None else None) == before.spare
     for other in clients():
-        was, now = (tunnels(members[other], members, gone) for gone in (pruned, pruned | {before.relay}))
+        was, now = (relays_of(members[other], members, gone) for gone in (pruned, pruned | {before.relay}))
         assert was is not None
         assert was.relay == before.relay or (now is not None and now.relay == was.relay)
 

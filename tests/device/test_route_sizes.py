@@ -8,7 +8,7 @@ from ipaddress import IPv6Address, IPv6Network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.desired_state import wanted
+from smeg.device.desired_state import desired_state
 from smeg.device.route_sizes import ipv4_partners, leading_to, route_sizes
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
@@ -40,7 +40,7 @@ def test_each_route_to_or_through_a_member_has_the_size_that_gets_through_to_it(
     forwarded: tuple[Route, ...], own: tuple[Route, ...], sizes: dict[NodeKey, int]
 ) -> None:
     view = replace(view_of(OWN), routes=forwarded, own_routes=own)
-    device = wanted(view, nowhere)
+    device = desired_state(view, nowhere)
     assert device is not None
     expected = {(Table.MAIN, host_prefix(everybody()[key].address)): size for key, size in sizes.items()}
     for table, there, chosen in (

@@ -114,7 +114,7 @@ def addresses_outside_meshes_pass_by_the_tables_of_meshes(kind: str) -> None:
     # members.
     for address, source in (("fd00:c::1/64", "fd00:c::1"), ("2001:db8:a::1/32", "2001:db8:a::1")):
         run("ip", "address", "add", address, "dev", "wan")
-        assert backend.read() == replace(wish, ruled=False)
+        assert backend.read() == replace(wish, has_policy_rules=False)
         backend.apply(difference(backend.read(), wish, {}))
         assert f"21245: from {source} goto 21253 proto 83" in rules()
     run("ip", "link", "del", "wan")
@@ -150,13 +150,13 @@ def while_a_member_offers_a_network_that_this_host_is_in_its_address_there_knows
         assert [way("from", "fd07::5"), way("from", "fd00::1"), way()] == ["lan", NAME, NAME]
         assert "mtu 1300" in run("ip", "-6", "route", "get", "fd00:1::8")
         state = backend.read()
-        assert (state.routes, state.ruled) == ((into,), True)
+        assert (state.routes, state.has_policy_rules) == ((into,), True)
         backend.apply((AddRoute(PREFIXES[2]), RemoveRoute(PREFIXES[2])))
         assert backend.read() == state
         run("ip", "address", "del", "fd07::5/64", "dev", "lan")
-        assert not backend.read().ruled, "the main table is as good again"
+        assert not backend.read().has_policy_rules, "the main table is as good again"
         run("ip", "address", "add", "fd07::5/64", "dev", "lan")
-        assert backend.read().ruled
+        assert backend.read().has_policy_rules
         backend.apply((RemoveRoute(office, Table.UNMARKED),))
         assert rules() == plain
         assert way("from", "fd07::5") == NAME
@@ -171,7 +171,7 @@ def a_rule_that_somebody_removed_is_missed_and_comes_back(kind: str) -> None:
     whole = rules()
     for priority in (21252, 21246, 21248):
         run("ip", "-6", "rule", "del", "priority", str(priority))
-        assert backend.read() == replace(wish, ruled=False)
+        assert backend.read() == replace(wish, has_policy_rules=False)
         backend.apply(difference(backend.read(), wish, {}))
         assert backend.read() == wish
         assert sorted(rules()) == sorted(whole)

@@ -8,7 +8,7 @@ from ipaddress import IPv6Network
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.simulated import Simulated
+from smeg.device.interface_model import InterfaceModel
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.model.device import DeviceState, RemovePeer, SetPeer, WgPeer
 
@@ -23,7 +23,7 @@ operations = st.one_of(
 )
 
 
-def owners(device: Simulated) -> dict[IPv6Network, bytes]:
+def owners(device: InterfaceModel) -> dict[IPv6Network, bytes]:
     return {prefix: key for key, peer in device.peers.items() for prefix in peer.allowed_ips}
 
 
@@ -31,7 +31,7 @@ def owners(device: Simulated) -> dict[IPv6Network, bytes]:
 def test_changes_lead_to_the_same_peers_and_never_remove_a_prefix_that_stays(
     batches: list[list[SetPeer | RemovePeer]], looks: bool
 ) -> None:
-    whole, changed, known = Simulated(EMPTY), Simulated(EMPTY), AllowedIps()
+    whole, changed, known = InterfaceModel(EMPTY), InterfaceModel(EMPTY), AllowedIps()
     for batch in batches:
         steps = [owners(whole)]
         for operation in batch:

@@ -29,7 +29,7 @@ for line in sys.stdin:
     try:
         if wanted:
             found = mappings.keep_open(wanted)
-            answer = {"places": [str(found[each]) for each in wanted], "next": mappings.next_deadline()}
+            answer = {"places": [str(found[each]) for each in wanted], "next": mappings.seconds_until_check()}
         else:
             mappings.close()
             answer = {}
@@ -107,7 +107,7 @@ def test_a_host_that_moves_has_the_next_router_open_its_ports(world: World) -> N
     other = Nat(world, 2)
     router = OpeningRouter(other, "NAT-PMP")
     router.start(3)
-    other.take_in(world.hosts["c1"])
+    other.add_host(world.hosts["c1"])
     places = [f"{OUTSIDE.format(3)}:{port}" for _, port in WANTED]
     wait_for("the other one opens them", lambda: keeper.ask(WANTED).get("places") == places, 10)
 

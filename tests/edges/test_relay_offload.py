@@ -172,7 +172,7 @@ def test_only_data_packets_of_known_sessions_are_passed_on(hosts: dict[str, Host
 flows = {{Flow(Endpoint({source!r}, 5000), 7, Endpoint({FAR[family]!r}, 40000))}}
 RelayOffload(40000).set([Flow(Endpoint({source!r}, 5000), 8, Endpoint({FAR[family]!r}, 40000))])
 assert RelayOffload(40000).set(flows) == flows
-assert RelayOffload(40000).left() == flows
+assert RelayOffload(40000).offloaded_flows() == flows
 """
     listeners = [host.start(python(LISTENER, source), log=host.folder / f"heard{family}") for host in (relay, far)]
     logs = {"relay": listeners[0].log, "far": listeners[1].log}

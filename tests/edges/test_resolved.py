@@ -43,7 +43,7 @@ def links(folder: Path) -> Iterator[ResolvedLinks]:
 
 def register(links: ResolvedLinks) -> tuple[Problem, ...]:
     def has_ended() -> bool:
-        links.look("[::1]:51753", 0.0)
+        links.poll_registration("[::1]:51753", 0.0)
         return links.next_deadline(0.0) == CHECK_EVERY
 
     wait_for("the registration ends", has_ended, 20)
@@ -71,9 +71,9 @@ def test_a_refusal_ends_the_registration_and_is_reported_in_one_line(folder: Pat
 
 def test_a_program_that_hangs_is_ended(folder: Path, links: ResolvedLinks) -> None:
     write(folder, "exec sleep 600")
-    assert links.look("[::1]:51753", 0.0) is None
-    assert links.look("[::1]:51753", TIMEOUT - 1) is None
-    problem = links.look("[::1]:51753", TIMEOUT)
+    assert links.poll_registration("[::1]:51753", 0.0) is None
+    assert links.poll_registration("[::1]:51753", TIMEOUT - 1) is None
+    problem = links.poll_registration("[::1]:51753", TIMEOUT)
     assert problem is not None
     assert "did not end" in problem.message
 
@@ -95,9 +95,9 @@ def test_it_is_told_again_when_it_has_begun_anew_and_not_while_its_folder_alone_
         """How often systemd-resolved has been configured so far, after enough time for it to happen."""
         nonlocal now
         now += CHECK_EVERY
-        assert links.look("[::1]:51753", now) is None
+        assert links.poll_registration("[::1]:51753", now) is None
         while (links.next_deadline(now) or 0.0) < now + 1:
-            assert links.look("[::1]:51753", now) is None
+            assert links.poll_registration("[::1]:51753", now) is None
         return calls.read_text().count("dns lo") if calls.exists() else 0
 
     assert told() == 0
@@ -122,7 +122,7 @@ def test_a_resolved_that_refused_is_not_retried_soon_but_its_successor_is_config
         with socket.socket(socket.AF_UNIX) as resolved:
             resolved.bind(str(path))
             resolved.listen()
-            wait_for("it refuses", lambda now=now: links.look("[::1]:51753", now) is not None, 20)  # type: ignore[misc]
+            wait_for("it refuses", lambda now=now: links.poll_registration("[::1]:51753", now) is not None, 20)  # type: ignore[misc]
             assert links.next_deadline(now) == now + CHECK_EVERY
         path.unlink()
     links.close()

@@ -32,7 +32,7 @@ sender.bind((here, 0))
 sender.settimeout(10)
 source = Endpoint(here, sender.getsockname()[1])
 port = WireGuardPort(PORT)
-port.take([RELAYED])
+port.receive_sessions([RELAYED])
 
 # Packets for this host's own WireGuard, and for other ports, do not arrive.
 initiation, response, cookie = (bytes((kind, 0, 0, 0)) + b"h" * size for kind, size in ((1, 144), (2, 88), (3, 60)))
@@ -41,19 +41,19 @@ sender.sendto(wanted[0], (here, PORT + 1))
 for packet in (b"", b"abc", data(OWN), data(RELAYED)[:6], *wanted):
     sender.sendto(packet, (here, PORT))
 assert arrived(len(wanted)) == [(source, packet) for packet in wanted]
-port.take([OWN])
+port.receive_sessions([OWN])
 for session in (RELAYED, OWN):
     sender.sendto(data(session), (here, PORT))
 assert arrived(1) == [(source, data(OWN))]
 
 # A relay with more sessions than a filter can have, or than its memory allows, still gets all their data.
 for count in (3000, 500, 1500):
-    port.take([OWN, *range(count)])
+    port.receive_sessions([OWN, *range(count)])
     sender.sendto(data(OWN), (here, PORT))
     assert arrived(1) == [(source, data(OWN))]
 
 # The kernel may hand over several packets of one sender as one. Here the sender has joined them (UDP_SEGMENT).
-port.take([RELAYED, OWN])
+port.receive_sessions([RELAYED, OWN])
 for joined in (
     [data(RELAYED, bytes(8) + b"a" * 200), data(RELAYED, bytes(8) + b"b" * 200), data(RELAYED)],
     [data(RELAYED, bytes(8) + b"a" * 200), data(OWN, bytes(8) + b"b" * 200), initiation],
@@ -91,7 +91,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
 
 port = WireGuardPort(51820)
-port.take([1])
+port.receive_sessions([1])
 port.send(b"x", Endpoint("127.0.0.1", 51820))
 print(port.descriptors, list(port.received()))
 port.close()

@@ -147,7 +147,7 @@ class OneCore:
 
     @property
     def unheard(self) -> frozenset[NodeKey]:
-        return self._thinks().unheard
+        return self._thinks().timed_out_peers
 
     @property
     def leader(self) -> NodeKey | None:
@@ -333,7 +333,7 @@ class Bench:
         return [key for key in self.cores if key not in self.dead]
 
     def silent(self, observer: NodeKey) -> frozenset[NodeKey]:
-        return self.views[observer].silent
+        return self.views[observer].offline
 
     def agree(self, *silent: NodeKey) -> bool:
         """Whether all live members think exactly these members dead."""
@@ -353,12 +353,12 @@ class Bench:
         for message in messages:
             if isinstance(message, m.LivenessChanged):
                 self.views[key] = message
-                for subject in message.silent:
+                for subject in message.offline:
                     self.thought_dead.setdefault((key, subject), self.now)
             elif isinstance(message, m.Watched):
                 self._watched[key] = message.members
-            elif isinstance(message, m.HostAsked) and message.member in self.hosts:
-                self._at(self.now + 0.2, key, m.HostAnswers(MESH.id, message.member))
+            elif isinstance(message, m.HostProbeNeeded) and message.member in self.hosts:
+                self._at(self.now + 0.2, key, m.HostProbeAnswered(MESH.id, message.member))
         for to, payload in sent(messages):
             self.sent[payload[:1]] = self.sent.get(payload[:1], 0) + 1
             self.sent_to[to] += 1

@@ -26,8 +26,8 @@ def led_to(seen_by: Host, name: str) -> set[str]:
 def test_a_newcomer_with_a_taken_name_does_not_take_it_over(seed: int) -> None:
     world = UntracedWorld(seed, 5, heartbeat_interval=1.0, repair_interval=2.0)
     founder, older, newcomer, late, _ = world.hosts
-    older.called = newcomer.called = "web"
-    late.called = founder.name
+    older.configured_name = newcomer.configured_name = "web"
+    late.configured_name = founder.name
     world.start()
     founder.ask("new-mesh", name="demo")
     for host in world.hosts[1:]:

@@ -19,8 +19,8 @@ from smeg.local import annexes as own_annexes
 from smeg.local.annexes import AFTER_CONFLICT, APART, MAX_WITHDRAWN, MOST, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
+from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.members import Members
-from smeg.model.paths import Advertisement, Hop, MeshPath
 from smeg.routing.received_advertisements import AFTER_START
 from tests.builders import QUICK, Desk, MadeMesh, record_of
 
@@ -165,7 +165,7 @@ def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_publi
 
 PREFIX = IPv6Network("2001:db8:1::/48")
 ADVERTISED = m.AdvertisementsChanged(
-    MESH.id, 1, {PREFIX: Advertisement(PREFIX, (MeshPath((Hop("", NODE.key, 0, 3),)),))}, {}
+    MESH.id, 1, {PREFIX: Advertisement(PREFIX, (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),))}, {}
 )
 NOTHING = m.AdvertisementsChanged(MESH.id, 2, {}, {})
 
@@ -259,7 +259,7 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
 def test_more_than_there_is_room_for_is_said_once_and_the_rest_is_published() -> None:
     made, _ = advertisements()
     behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MOST + 5]
-    paths = (MeshPath((Hop("", NODE.key, 0, 3),)),)
+    paths = (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),)
     codes: list[str] = []
     for turn in (0, 1):
         made.update(

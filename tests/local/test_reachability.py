@@ -35,12 +35,12 @@ from tests.builders import QUICK, Desk, MadeMesh
 HOUR = 3600.0
 MESH = MadeMesh("reached")
 NODES = [MESH.founder(f"n{number}") for number in range(5)]
-ANSWERS = st.builds(m.Reached, st.booleans(), st.booleans(), st.booleans())
+ANSWERS = st.builds(m.DialBackResult, st.booleans(), st.booleans(), st.booleans())
 
 
 @QUICK
 @given(st.lists(ANSWERS, max_size=5))
-def test_neighbours_count_only_where_nobody_from_outside_was_asked(answers: list[m.Reached]) -> None:
+def test_neighbours_count_only_where_nobody_from_outside_was_asked(answers: list[m.DialBackResult]) -> None:
     outside = [answer for answer in answers if answer.outside]
     assert outcome(answers) == outcome(outside or answers)
     if all(map(missing_protocols, outside)) and outside:
@@ -77,7 +77,7 @@ def members(*nodes: object) -> m.MembersChanged:
 class Wire:
     """One node that asks, and others that dial it back. `dial` returns the result of each attempt."""
 
-    def __init__(self, dial: Callable[[m.DialBack], m.Reached | None]) -> None:
+    def __init__(self, dial: Callable[[m.DialBack], m.DialBackResult | None]) -> None:
         self.now = 0.0
         self.dial = dial
         self.asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
@@ -112,7 +112,7 @@ class Wire:
         for message in messages:
             if isinstance(message, m.Reply):
                 self.replies.append((message.ticket, message.result))
-            if isinstance(message, m.KnocksExpected):
+            if isinstance(message, m.DialBacksExpected):
                 self.expected = message.keys
             if not isinstance(message, m.SendMember):
                 continue
@@ -130,14 +130,14 @@ class Wire:
 
 
 def test_an_unreachable_node_becomes_a_client_in_seconds_and_then_tests_seldom() -> None:
-    wire = Wire(lambda _: m.Reached(True, False, True))
+    wire = Wire(lambda _: m.DialBackResult(True, False, True))
     wire.know(members(*NODES))
     wire.run(5)
     assert wire.asker.reason == "udp"
     assert wire.expected == ()
     wire.run(24 * HOUR)
     assert wire.dialled < 24 * HOUR / LONGEST_INTERVAL * 3 + 30
-    wire.dial = lambda _: m.Reached(True, True, True)
+    wire.dial = lambda _: m.DialBackResult(True, True, True)
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.reason == ""
 
@@ -146,15 +146,15 @@ def test_an_unreachable_node_becomes_a_client_in_seconds_and_then_tests_seldom()
 def test_after_a_reload_a_client_soon_becomes_a_peer_although_one_of_two_testers_times_out(
     late_rounds: tuple[int, ...],
 ) -> None:
-    wire = Wire(lambda _: m.Reached(False, False, True))
+    wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(*NODES[:3]))
     wire.run(HOUR)
     assert wire.asker.reason == "tcp+udp"
     rounds_before = wire.dialled // 2
 
-    def dial(attempt: m.DialBack) -> m.Reached:
+    def dial(attempt: m.DialBack) -> m.DialBackResult:
         is_late = wire.asked == NODES[1].key and attempt.number - rounds_before in late_rounds
-        return m.Reached(True, not is_late, True)
+        return m.DialBackResult(True, not is_late, True)
 
     wire.dial = dial
     wire.asker.moved(wire.now)
@@ -173,14 +173,14 @@ def test_inconclusive_rounds_are_repeated_only_a_few_times() -> None:
 
 
 def test_a_founder_is_a_peer_and_nobody_is_asked() -> None:
-    wire = Wire(lambda _: m.Reached(False, False, True))
+    wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(NODES[0]))
     wire.run(HOUR)
     assert (wire.asker.reason, wire.dialled) == ("", 0)
 
 
 def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
-    wire = Wire(lambda _: m.Reached(False, False, True))
+    wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(*NODES[:2]))
     wire.run(10)
     assert wire.asker.reason == "tcp+udp"
@@ -196,7 +196,7 @@ def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
 
 def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
     outside = NODES[1].key
-    wire = Wire(lambda attempt: m.Reached(wire.asked != outside, wire.asked != outside, wire.asked == outside))
+    wire = Wire(lambda attempt: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES))
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.reason == "tcp+udp"
@@ -209,7 +209,7 @@ def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
 @given(st.integers(1, 3))
 def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(neighbours: int) -> None:
     outside = NODES[4].key
-    wire = Wire(lambda attempt: m.Reached(wire.asked != outside, wire.asked != outside, wire.asked == outside))
+    wire = Wire(lambda attempt: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES[: neighbours + 1]))
     wire.run(HOUR)
     assert wire.asker.reason == ""
@@ -220,17 +220,17 @@ def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(nei
 
 def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_the_address_of_the_nat() -> None:
     outer, moved = "8.8.4.4", "9.9.9.9"
-    wire = Wire(lambda _: m.Reached(True, True, True, outer))
+    wire = Wire(lambda _: m.DialBackResult(True, True, True, outer))
     wire.know(members(*NODES))
     wire.run(5)
     assert (wire.asker.reason, wire.asker.address) == ("", outer)
     # Two of three members are in the router's own network, and reach the node at an address of that network.
-    neighbour = m.Reached(True, True, True, "192.168.1.9")
-    wire.dial = lambda _: neighbour if wire.dialled % 3 else m.Reached(True, True, True, outer)
+    neighbour = m.DialBackResult(True, True, True, "192.168.1.9")
+    wire.dial = lambda _: neighbour if wire.dialled % 3 else m.DialBackResult(True, True, True, outer)
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.address == outer
     # The provider changes the router's address from time to time.
-    wire.dial = lambda _: m.Reached(True, True, True, moved)
+    wire.dial = lambda _: m.DialBackResult(True, True, True, moved)
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.address == moved
     # The members that are asked cannot tell. The node may still be where its record says.
@@ -265,7 +265,7 @@ def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
     backs = DialBacks(MESH.id)
     backs.update(members(*NODES))
-    wire = Wire(lambda _: m.Reached(True, True, True))
+    wire = Wire(lambda _: m.DialBackResult(True, True, True))
     wire.know(members(*NODES))
     (_, question, *_) = [*wire.asker.poll(Schedule(1.0))]
     assert isinstance(question, m.SendMember)
@@ -303,7 +303,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
 
 
 def test_people_are_told_at_once_what_each_member_found() -> None:
-    wire = Wire(lambda _: m.Reached(True, False, True))
+    wire = Wire(lambda _: m.DialBackResult(True, False, True))
     wire.asker.active = False
     wire.know(members(*NODES[:3]))
     wire.pass_on(wire.asker.test(7, wire.now))

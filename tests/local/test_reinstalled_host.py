@@ -30,7 +30,7 @@ def world() -> World:
     made.run(2.0)
     old.crash()
     new = made.make_host(3)
-    new.called = old.name
+    new.configured_name = old.name
     made.hosts.append(new)
     new.start()
     made.run(1.0)

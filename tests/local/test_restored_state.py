@@ -66,7 +66,7 @@ class Played:
         self.kept = stored
         self.ended: list[m.MeshStopped] = []
 
-    def hear(self, message: Message, now: float) -> None:
+    def on_message(self, message: Message, now: float) -> None:
         waiting = [*self.core.handle(message, now), *self.core.settle(now)]
         while waiting:
             out = waiting.pop(0)
@@ -91,9 +91,9 @@ def test_the_first_record_after_a_start_outranks_all_that_others_know(
     node = Played(stored)
     heard = known(record(elsewhere, NodeProfile("later")))
     for at, message in enumerate((heard, READY) if heard_before_the_device_is_ready else (READY, heard)):
-        node.hear(message, float(at))
+        node.on_message(message, float(at))
         for now in (at + 0.1, at + 0.2, at + 40.0, at + 40.1):
-            node.hear(m.Tick(), now)
+            node.on_message(m.Tick(), now)
     newest = max(node.said, key=lambda each: each.order)
     assert newest.profile.alias == "backup"
     if elsewhere >= on_disk:
@@ -108,14 +108,14 @@ def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_
     )
     stored = replace(stored, contacts=(Contact(bytes(range(32)), HERE),))
     node = Played(stored)
-    node.hear(READY, 0.0)
-    node.hear(m.Tick(), 0.5)
+    node.on_message(READY, 0.0)
+    node.on_message(m.Tick(), 0.5)
     assert all(each.counter <= 3 for each in node.said), "it waits for what the others know"
     if others_answer:
-        node.hear(annexes(static=body([phone])), 0.6)
-        node.hear(known(record(7, NodeProfile("later"))), 0.7)
+        node.on_message(annexes(static=body([phone])), 0.6)
+        node.on_message(known(record(7, NodeProfile("later"))), 0.7)
     for now in (2.0, 3.0, 20.0, 30.0):
-        node.hear(m.Tick(), now)
+        node.on_message(m.Tick(), now)
     newest = max(node.said, key=lambda each: each.order)
     assert newest.counter > 7
     assert newest.profile.alias == node.kept.profile.alias == ("later" if others_answer else "backup")
@@ -125,7 +125,7 @@ def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_
 
 def test_a_machine_ends_its_membership_when_its_backup_was_restored_on_another() -> None:
     node = Played(replace(STORED, documents=(*STORED.admission, record(3, NodeProfile()))))
-    node.hear(READY, 0.0)
-    node.hear(m.Tick(), 1.0)
-    node.hear(annexes(restored=b"5"), 2.0)
+    node.on_message(READY, 0.0)
+    node.on_message(m.Tick(), 1.0)
+    node.on_message(annexes(restored=b"5"), 2.0)
     assert [ended.problem.code for ended in node.ended if ended.problem] == ["replaced"]

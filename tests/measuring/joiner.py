@@ -19,7 +19,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from scenarios.simulated.mesh_documents import GOSSIP_PORT, Papers
+from scenarios.simulated.mesh_documents import GOSSIP_PORT, MeshDocuments
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
@@ -90,7 +90,7 @@ def found_mesh(founder: Daemon, members: int) -> tuple[str, list[Person]]:
     """Write a mesh with so many members into the state folder of its founder. Returns its id and the other members."""
     store = Store(founder.state, os.urandom)
     own = store.load()
-    papers = Papers(MESH, own.identity, own.curve, members, int(time.time()), os.urandom)
+    papers = MeshDocuments(MESH, own.identity, own.curve, members, int(time.time()), os.urandom)
     record = papers.record(founder.name, founder.address, papers.credential, own.identity, Role.PEER)
     documents, others = [*papers.shared, record], []
     for number in range(members - 1):

@@ -19,7 +19,7 @@ from ipaddress import IPv6Address
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from scenarios.simulated.mesh_documents import Papers
+from scenarios.simulated.mesh_documents import MeshDocuments
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import new_secret, node_key, x25519_public
@@ -39,7 +39,7 @@ FIGURES = ("Queries per second", "Queries lost", "Average Latency (s)", "Respons
 def serve(count: int, ready: Connection) -> None:
     """Run the server, until the process is ended. Sends its port as soon as it can be asked."""
     identity, curve = new_secret(os.urandom), new_secret(os.urandom)
-    papers = Papers(MESH, identity, curve, count, wall := int(time.time()), os.urandom)
+    papers = MeshDocuments(MESH, identity, curve, count, wall := int(time.time()), os.urandom)
     documents = list(papers.shared)
     for number in range(count):
         own, wireguard, curve = (new_secret(os.urandom) for _ in range(3))

@@ -83,7 +83,7 @@ class Pair:
                 case "NAT, port kept" | "NAT, port drawn":
                     Nat(world, host, f"router{number}", number, keeps_ports=kind == KEPT)
                 case "same NAT" if nat is not None:
-                    nat.take_in(host)
+                    nat.add_host(host)
                 case "same NAT":
                     nat = Nat(world, host, f"router{number}", number)
                 case "IPv6 only":

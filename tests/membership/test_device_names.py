@@ -127,7 +127,7 @@ def test_a_device_has_its_name_until_its_time_is_over_or_its_peer_is_gone() -> N
     assert zone.version > version
     show(zone, Members.of({one: everybody[one]}))
     assert not found(zone, "printer")
-    assert not zone.has_devices()
+    assert not zone.has_static_clients()
     show(zone, everybody)
     assert found(zone, "printer")
     tell(zone, {})

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.system.hosts_file import PATIENCE, HostsFile
 from smeg.errors import LocalError
-from smeg.names.hosts_file import BEGIN, END, Given, with_names, without
+from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without
 from tests.nodes import make_world
 
 ONE, TWO, LEFT = IPv6Address("fd00::1"), IPv6Address("fd00::2"), IPv6Address("fd01::1")
@@ -30,19 +30,21 @@ DEBIAN = (
 )
 
 labels = st.sampled_from(["web", "me", "mail", "localhost", "old", "db"])
-names: st.SearchStrategy[list[Given]] = st.lists(
+names: st.SearchStrategy[list[HostEntry]] = st.lists(
     st.tuples(labels, st.sampled_from(["home", "work"]), st.sampled_from([(ONE,), (ONE, TWO), (ONE, FOUR)])),
     unique_by=lambda each: each[:2],
 )
 texts = st.sampled_from(["", DEBIAN, "\n\n", "caf\udce9 x\n"])
 
 
-def written(text: str | bytes, names: list[Given], known: frozenset[str] = frozenset(), zone: str = "smeg") -> bytes:
+def written(
+    text: str | bytes, names: list[HostEntry], known: frozenset[str] = frozenset(), zone: str = "smeg"
+) -> bytes:
     raw = text.encode("utf-8", "surrogateescape") if isinstance(text, str) else text
     return with_names(raw, names, known, "me", MESHES, zone)
 
 
-def of_release_2(names: list[Given]) -> bytes:
+def of_release_2(names: list[HostEntry]) -> bytes:
     """The block of lines that release 2 wrote for these names."""
     lines = (f"{address} {label}.{mesh}.smeg {label}" for label, mesh, found in names for address in found)
     return b"\n".join([BEGIN, *(line.encode() for line in lines), END, b""]) if names else b""
@@ -50,7 +52,7 @@ def of_release_2(names: list[Given]) -> bytes:
 
 @given(texts, names, names)
 def test_foreign_lines_stay_and_only_the_newest_names_are_there(
-    text: str, before: list[Given], now: list[Given]
+    text: str, before: list[HostEntry], now: list[HostEntry]
 ) -> None:
     others = text.encode("utf-8", "surrogateescape")
     lines = written(written(text, before), now)
@@ -92,7 +94,7 @@ TOOLS: dict[str, Callable[[list[bytes]], list[bytes]]] = {
 
 @given(names, names, st.lists(st.sampled_from(sorted(TOOLS)), min_size=1, max_size=3), st.booleans())
 def test_edits_by_other_programs_lose_no_foreign_line_and_leave_no_old_name(
-    before: list[Given], now: list[Given], tools: list[str], old: bool
+    before: list[HostEntry], now: list[HostEntry], tools: list[str], old: bool
 ) -> None:
     text = DEBIAN.encode()
     file = (text + of_release_2(before) if old else written(text, before)).splitlines()
@@ -107,7 +109,7 @@ def test_edits_by_other_programs_lose_no_foreign_line_and_leave_no_old_name(
 
 
 def test_a_mesh_that_was_left_while_the_daemon_was_down_leaves_no_names() -> None:
-    gone: list[Given] = [("web", "gone", (LEFT,))]
+    gone: list[HostEntry] = [("web", "gone", (LEFT,))]
     marked = written(DEBIAN, gone, zone="internal").splitlines(keepends=True)
     assert written(b"".join(sorted(marked)), []) == b"".join(sorted(DEBIAN.encode().splitlines(keepends=True)))
     assert written(DEBIAN.encode() + of_release_2(gone), []) == DEBIAN.encode()
@@ -127,7 +129,7 @@ def test_a_short_name_that_somebody_has_given_to_a_member_stays() -> None:
 
 
 def test_a_short_name_is_nobody_elses() -> None:
-    given: list[Given] = [(name, "home", (ONE,)) for name in ("db", "localhost", "mail", "me", "nas", "old", "web")]
+    given: list[HostEntry] = [(name, "home", (ONE,)) for name in ("db", "localhost", "mail", "me", "nas", "old", "web")]
     file = "127.0.0.1 localhost\n# 192.0.2.1 old\n192.0.2.7 Mail\n"
     done = with_names(file.encode(), [*given, ("web", "work", (TWO,))], {"nas"}, "ME.example")
     short = [line.partition(b" #")[0].split()[2:] for line in done.splitlines()[3:]]
@@ -135,12 +137,12 @@ def test_a_short_name_is_nobody_elses() -> None:
 
 
 def test_addresses_of_a_mesh_that_lead_elsewhere_on_this_host_are_left_out() -> None:
-    given: list[Given] = [("web", "home", (ONE, FOUR))]
+    given: list[HostEntry] = [("web", "home", (ONE, FOUR))]
     assert without([IPv4Network("10.98.0.0/16")], given) == [("web", "home", (ONE,))]
     assert without([], given) == given
 
 
-def write(file: HostsFile, names: list[Given], now: float = 0.0, last: bool = False) -> bool:
+def write(file: HostsFile, names: list[HostEntry], now: float = 0.0, last: bool = False) -> bool:
     return file.write(names, MESHES, (), now, last)
 
 

@@ -37,7 +37,7 @@ class End:
         self.silent_since: float | None = None
         self.gone = False
         """Whether it has no tunnel to the other member."""
-        self.told = m.PresharedKeys(MESH.id, 0)
+        self.key_report = m.PresharedKeys(MESH.id, 0)
         self.messages = 0
 
     def start(self) -> None:
@@ -53,13 +53,13 @@ class End:
         self.key = self.session = None
         self.start()
 
-    def give_up(self) -> None:
+    def prune_other(self) -> None:
         """Think the other member dead, and remove the tunnel."""
         self.gone, self.session, self.silent_since = True, None, None
         self.tell(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset({self.other.key})))
         self._apply()
 
-    def welcome(self) -> None:
+    def learn_alive(self) -> None:
         """Learn that the other member is alive after all."""
         self.gone = False
         self.tell(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset()))
@@ -76,7 +76,7 @@ class End:
                 case m.PresharedWanted():
                     couple.later(0.01, lambda core=core, wanted=out: self._take(core, wanted))
                 case m.PresharedKeys():
-                    self.told = out
+                    self.key_report = out
                 case m.RestartTunnel():
                     couple.later(0.01, couple.shake_hands)
 
@@ -89,14 +89,14 @@ class End:
         keys = {self.other.wireguard_key: self.key} if self.key is not None and not self.gone else {}
         self.tell(m.PresharedApplied(MESH.id, next(self.couple.numbers), keys, self._applied))
 
-    def look(self, seen: int) -> None:
+    def report_stats(self, seen: int) -> None:
         now, silent = self.couple.now, {}
         if self.silent_since is not None and now - self.silent_since >= SILENT and not self.gone:
             silent = {self.other.key: m.Silence(self.silent_since, ())}
         self.tell(m.TunnelsSeen(MESH.id, next(self.couple.numbers), silent))
         age = now - self.session if self.session is not None else None
         tunnels = {} if self.gone else {self.other.wireguard_key: PeerStats(None, age, seen, seen)}
-        self.tell(m.HandshakesSeen(MESH.id, tunnels))
+        self.tell(m.PeerStatsRead(MESH.id, tunnels))
 
 
 class Couple:
@@ -184,7 +184,7 @@ class Couple:
     def _look(self) -> None:
         self.later(LOOK, self._look)
         for end in self.ends:
-            end.look(self._bytes)
+            end.report_stats(self._bytes)
 
     def common(self) -> Secret | None:
         """The preshared key of both ends, which have to agree."""

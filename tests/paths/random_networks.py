@@ -50,7 +50,7 @@ class RandomNetwork:
         )
         script = Script("drawn", "", len(kinds), self.groups, {"demo": tuple(groups)}, expect=(BY_PATH,))
         self.stage = SimulatedStage(script, len(kinds), seed)
-        self.hosts = list(self.stage.players)
+        self.hosts = list(self.stage.hosts)
         pairs = [frozenset(pair) for pair in combinations(self.hosts, 2)]
         self.cut = {pair for pair in pairs if chance.random() < 0.15}
         """Pairs of hosts between which all UDP packets are lost."""
@@ -113,7 +113,7 @@ class RandomNetwork:
         """The paths that differ from what the oracle says."""
         found = []
         pairs = list(permutations(self.hosts, 2))
-        for (one, other), way in zip(pairs, self.stage.ways(pairs), strict=True):
+        for (one, other), way in zip(pairs, self.stage.ping_pairs(pairs), strict=True):
             if self._may_fail(one, other) or self._may_fail(other, one):
                 continue
             said, direct = self.stage.path(one, other), self.is_direct(one, other)

@@ -40,7 +40,7 @@ class Mesh:
         self.messages = 0
         self._order = count()
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
-        self.told = {key: m.PathsChanged(MESH.id, 0) for key in NODES}
+        self.reports = {key: m.PathsChanged(MESH.id, 0) for key in NODES}
         self.cores = {key: self._core(key) for key in NODES}
         self._desk = desk = Desk(MESH.id)
         for node in NODES.values():
@@ -48,7 +48,7 @@ class Mesh:
             own = OwnRecord(node.label, (Endpoint(INSIDE.host, 51800),), ()) if home else OwnRecord(node.label)
             desk.take([*node.certificates, node.record(1, own).raw])
         seen = {node.wireguard_key: PeerStats(OUTSIDE[key], 1.0, 1, 1) for key, node in NODES.items()}
-        self.seen = m.HandshakesSeen(MESH.id, seen)
+        self.seen = m.PeerStatsRead(MESH.id, seen)
         """The handshakes that a look at the tunnels shows. Nobody has looked yet."""
         self._members = m.MembersChanged(MESH.id, 1, desk.members)
         for key in NODES:
@@ -60,7 +60,7 @@ class Mesh:
     def restart(self, key: NodeKey, left: m.PathsInherited) -> None:
         """Start another daemon, which takes over the paths that the interface shows."""
         self.now += 2.0
-        self.cores[key], self.told[key] = self._core(key), m.PathsChanged(MESH.id, 0, left.hops, left.dialled)
+        self.cores[key], self.reports[key] = self._core(key), m.PathsChanged(MESH.id, 0, left.hops, left.dialled)
         # In a daemon, the actors of the interface and of the paths hear of the members at about the same time.
         self.tell(key, left)
         self.tell(key, self._members)
@@ -70,7 +70,7 @@ class Mesh:
         node = MESH.rekeyed(NODES[key])
         self._desk.take([*node.certificates, node.record(2, OwnRecord(node.label)).raw])
         self._members = m.MembersChanged(MESH.id, 2, self._desk.members)
-        self.cores[key], self.told[key] = self._core(key), m.PathsChanged(MESH.id, 0)
+        self.cores[key], self.reports[key] = self._core(key), m.PathsChanged(MESH.id, 0)
         for each in NODES:
             self.tell(each, self._members)
 
@@ -98,14 +98,14 @@ class Mesh:
                     self.messages += 1
                     message = m.Received(mesh, channel, key, b"", payload)
                     heapq.heappush(self._agenda, (self.now + 0.02, next(self._order), to, message))
-                case m.HandshakesAsked():
+                case m.PeerStatsNeeded():
                     heapq.heappush(self._agenda, (self.now + 0.2, next(self._order), key, self.seen))
                 case m.PathsChanged():
-                    self.told[key] = out
+                    self.reports[key] = out
                     self._shake_hands()
 
     def _shake_hands(self) -> None:
-        places = ({OUTSIDE[b], INSIDE} & {*self.told[a].dialled.get(b, ())} for a, b in ((ONE, TWO), (TWO, ONE)))
+        places = ({OUTSIDE[b], INSIDE} & {*self.reports[a].dialled.get(b, ())} for a, b in ((ONE, TWO), (TWO, ONE)))
         both = all(places)
         for key, other in ((ONE, TWO), (TWO, ONE)) if both and self.passable else ():
             shaken = m.TunnelsSeen(MESH.id, 1, {}, frozenset({other}))
@@ -135,7 +135,7 @@ class Mesh:
         self.now = end
 
     def hops(self) -> tuple[NodeKey | None, NodeKey | None]:
-        return self.told[ONE].hops.get(TWO), self.told[TWO].hops.get(ONE)
+        return self.reports[ONE].hops.get(TWO), self.reports[TWO].hops.get(ONE)
 
 
 @pytest.mark.parametrize("both", [True, False])
@@ -148,7 +148,7 @@ def test_two_clients_that_talk_come_to_a_tunnel_of_their_own_and_leave_it_when_t
     assert mesh.messages == before
     mesh.rest(IDLE_TIMEOUT + 5.0)
     assert mesh.hops() == (None, None)
-    assert not any(told.dialled for told in mesh.told.values())
+    assert not any(report.dialled for report in mesh.reports.values())
 
 
 @pytest.mark.parametrize("living", range(len(PEERS)))
@@ -173,7 +173,7 @@ def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
     assert mesh.hops() == (TWO, ONE)
     mesh.lose(TWO)
     mesh.rest(KEEP_WHILE_DEAD + 1.0)
-    assert mesh.told[ONE].hops == {}
+    assert mesh.reports[ONE].hops == {}
 
 
 def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:

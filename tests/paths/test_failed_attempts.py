@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import permutations
 
 from scenarios.script.model import Group, Script
-from scenarios.simulated.internet import KNOCKS_FROM
+from scenarios.simulated.internet import UDP_TEST_PORT
 from scenarios.simulated.stage import SimulatedStage
 from tests.paths.random_networks import BY_PATH, CLIENTS, Nobody
 
@@ -16,14 +16,14 @@ def test_the_relay_is_not_asked_from_another_port_because_an_attempt_failed() ->
     groups = (Group("open", 1), *(Group(kind, 1, "client", **CLIENTS[kind]) for kind in kinds))
     stage = SimulatedStage(Script("attempt", "", 3, groups, {"demo": ("open", *kinds)}, expect=(BY_PATH,)), 3, 0)
     stage.set_up(Nobody())
-    pairs = list(permutations(stage.players, 2))
+    pairs = list(permutations(stage.hosts, 2))
     for _ in range(60):
         stage.run(1.0)
-        stage.ways(pairs)
+        stage.ping_pairs(pairs)
     assert stage.internet is not None
     phone, walled = (stage.internet.sites[f"{kind}-1"] for kind in kinds)
     assert stage.path("phone-1", "walled-1") == "relay"
-    tried = {to.host for _, to in walled.firewall.asked}
+    tried = {to.host for _, to in walled.firewall.last_packet_at}
     assert phone.nat.outside in tried, "there was an attempt"
-    assert KNOCKS_FROM not in {port for port, _ in walled.firewall.asked}
-    assert KNOCKS_FROM not in {port for _, port, _ in phone.nat.ports}
+    assert UDP_TEST_PORT not in {port for port, _ in walled.firewall.last_packet_at}
+    assert UDP_TEST_PORT not in {port for _, port, _ in phone.nat.ports}

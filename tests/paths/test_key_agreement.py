@@ -109,4 +109,4 @@ def test_without_ml_kem_a_pair_goes_on_and_both_know_why(monkeypatch: pytest.Mon
     couple.run(60.0)
     assert couple.common() is None
     assert couple.lost == 0
-    assert couple.ends[0].told.no_key_reason is m.NoKeyReason.UNSUPPORTED
+    assert couple.ends[0].key_report.no_key_reason is m.NoKeyReason.UNSUPPORTED

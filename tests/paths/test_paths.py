@@ -135,7 +135,7 @@ def test_two_that_are_relayed_learn_where_else_to_look_for_each_other() -> None:
     outer = {key: Endpoint(f"198.51.100.{number}", 51820) for number, key in enumerate(KEYS)}
     seen = {node.wireguard_key: PeerStats(outer[node.key], 1.0, 1, 1) for node in NODES}
     for relay in relays:
-        peers.tell(relay, m.HandshakesSeen(MESH.id, seen))
+        peers.tell(relay, m.PeerStatsRead(MESH.id, seen))
     for key, silent, last in ((one, other, 2), (other, one, 3)):
         inner = Endpoint(f"192.168.1.{last}", 51820)
         peers.tell(key, m.TunnelsSeen(MESH.id, 9, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))

@@ -94,11 +94,11 @@ def test_a_returning_member_is_reached_at_once_with_or_without_its_key(which: in
     couple = Couple(client=client)
     couple.run(SOON)
     here, there = couple.ends[which], couple.ends[1 - which]
-    here.give_up()
+    here.prune_other()
     couple.run(SOON)
     if reboots:
         there.reboot()
-    here.welcome()
+    here.learn_alive()
     couple.lost = 0
     couple.run(SOON)
     assert couple.lost <= 1
@@ -115,8 +115,8 @@ def test_a_pair_goes_on_without_a_key_where_one_end_wants_none_and_both_know_why
     assert couple.lost == 0
     assert sum(end.messages for end in couple.ends) <= messages + 4
     here, there = couple.ends[off], couple.ends[1 - off]
-    assert here.told.no_key_reason is m.NoKeyReason.OFF
-    assert there.told.tunnels[here.node.key].no_key_reason is m.NoKeyReason.OFF_THERE
+    assert here.key_report.no_key_reason is m.NoKeyReason.OFF
+    assert there.key_report.tunnels[here.node.key].no_key_reason is m.NoKeyReason.OFF_THERE
 
 
 @pytest.mark.parametrize("which", [0, 1])

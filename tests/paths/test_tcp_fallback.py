@@ -37,7 +37,7 @@ class Mesh:
         self.blocked = blocked
         self.hearing: set[NodeKey] = set()
         """Members to which all tunnels seem to work, because they hear the others or have nothing to send."""
-        self.told = {key: m.PathsChanged(MESH.id, 0) for key in self.keys}
+        self.reports = {key: m.PathsChanged(MESH.id, 0) for key in self.keys}
         self.cores = {
             node.key: Paths(
                 MESH.id, node.key, node.identity, Random(seed), lambda: WALL + int(self.now), Random(seed).randbytes
@@ -54,7 +54,7 @@ class Mesh:
             self._tell(key, members(NODES[:nodes]))
 
     def by_tcp(self, one: NodeKey, other: NodeKey) -> bool:
-        return other in self.told[one].by_tcp or one in self.told[other].by_tcp
+        return other in self.reports[one].by_tcp or one in self.reports[other].by_tcp
 
     def answers(self, one: NodeKey, other: NodeKey) -> bool:
         return self.by_tcp(one, other) or not {one, other} & self.blocked
@@ -79,8 +79,8 @@ class Mesh:
                 silent[key] = m.Silence(self._silent_since.setdefault((own, key), self.now), ())
             place = Endpoint(LOCALHOST, PORT) if self.by_tcp(own, key) else None
             seen[WIREGUARD[key]] = PeerStats(place, 1.0, self._received[own, key], 0)
-        begun = dict.fromkeys(sorted(self.told[own].by_tcp), PORT)
-        self._served |= {(own, key): self.now + SERVED_FOR for key in self.keys if own in self.told[key].by_tcp}
+        begun = dict.fromkeys(sorted(self.reports[own].by_tcp), PORT)
+        self._served |= {(own, key): self.now + SERVED_FOR for key in self.keys if own in self.reports[key].by_tcp}
         served = {key: PORT for key in self.keys if self._served.get((own, key), self.now) > self.now}
         again = frozenset(key for key in begun if not {own, key} & self.blocked)
         since = min((silence.since for silence in silent.values()), default=0.0)
@@ -90,7 +90,7 @@ class Mesh:
         version = next(self._order)
         self._tell(own, m.TcpTunnels(MESH.id, version, begun, served))
         self._tell(own, m.TunnelsSeen(MESH.id, version, silent, udp_restored=again, udp_blocked=alone))
-        self._tell(own, m.HandshakesSeen(MESH.id, seen))
+        self._tell(own, m.PeerStatsRead(MESH.id, seen))
 
     def _until(self, end: float) -> None:
         while True:
@@ -115,11 +115,11 @@ class Mesh:
                     received = m.Received(mesh, channel, key, b"", payload)
                     heapq.heappush(self._agenda, (self.now + DELAY, next(self._order), to, received))
                 case m.PathsChanged():
-                    self.told[key] = out
+                    self.reports[key] = out
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:
         """Whether a packet arrives and is accepted."""
-        there, back = self.told[one].hops.get(other), self.told[other].hops.get(one)
+        there, back = self.reports[one].hops.get(other), self.reports[other].hops.get(one)
         if there is None or back is None:
             return there is back and self.answers(one, other)
         return there == back and self.answers(one, there) and self.answers(there, other)
@@ -129,20 +129,20 @@ class Mesh:
         return [pair for pair in combinations(self.keys, 2) if not self.arrives(*pair)]
 
     def tunnels(self) -> int:
-        return sum(len(told.by_tcp) for told in self.told.values())
+        return sum(len(report.by_tcp) for report in self.reports.values())
 
 
 def test_one_tunnel_leads_a_node_without_udp_to_everybody_within_seconds() -> None:
     mesh = Mesh({KEYS[2]})
     mesh.run(8.0)
     assert mesh.apart() == []
-    assert len(mesh.told[KEYS[2]].by_tcp) == mesh.tunnels() == 1
+    assert len(mesh.reports[KEYS[2]].by_tcp) == mesh.tunnels() == 1
 
 
 def test_a_node_without_udp_asks_for_tcp_at_once() -> None:
     mesh = Mesh({KEYS[2]})
     mesh.run(2 * DELAY + 0.1)
-    assert mesh.told[KEYS[2]].by_tcp
+    assert mesh.reports[KEYS[2]].by_tcp
 
 
 def test_where_udp_gets_through_nobody_uses_tcp() -> None:
@@ -160,7 +160,7 @@ def test_however_many_are_without_udp_all_reach_each_other_and_return_to_it(bloc
     mesh.blocked = set()
     mesh.run(120.0)
     assert mesh.tunnels() == 0
-    assert not any(told.hops for told in mesh.told.values())
+    assert not any(report.hops for report in mesh.reports.values())
 
 
 @settings(max_examples=12, deadline=None)
@@ -171,7 +171,7 @@ def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, 
     # A firewall drops the packets that this node sends. So the others notice it, and start tunnels over TCP.
     mesh.hearing = {key}
     mesh.run(30.0)
-    assert any(key in told.by_tcp for told in mesh.told.values())
+    assert any(key in report.by_tcp for report in mesh.reports.values())
     mesh.blocked = set()
     mesh.run(60.0)
     assert mesh.tunnels() == 0

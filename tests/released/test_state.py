@@ -48,8 +48,8 @@ class Reopened(Host):
         self.station = world.network.station(x25519_public(self.curve), name, self.address)
         self.zone = Zone((), self.runtime.wall)
 
-    def hear(self, message: Message) -> None:
-        super().hear(message)
+    def on_message(self, message: Message) -> None:
+        super().on_message(message)
         self.zone.update(message)
 
     def answer(self, name: str, type_: str) -> list[str]:

@@ -13,8 +13,8 @@ from random import Random
 
 from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.model.advertised_routes import Advertisement, Advertisements
 from smeg.model.load_sharing import part_of
-from smeg.model.paths import Advertisement, Advertisements
 from smeg.routing.path_vector import PathVector
 from smeg.schedule import Schedule
 
@@ -170,7 +170,7 @@ class World:
         no further path. If there is a loop, the last one is also an earlier one."""
         passed = [box]
         while to not in passed[-1].meshes and passed[-1].alive:
-            taken = passed[-1].table.taken(overlay_prefix(to))
+            taken = passed[-1].table.chosen(overlay_prefix(to))
             via = next((one.via for one in taken if one.mask >> part & 1), None)
             if via is None:
                 break
@@ -184,7 +184,7 @@ class World:
 
     def _look_for_loops(self, box: Box, changed: set[IPv6Network]) -> None:
         for prefix in sorted(changed & self.overlays.keys()):
-            for part in [one.mask.bit_length() - 1 for one in box.table.taken(prefix)]:
+            for part in [one.mask.bit_length() - 1 for one in box.table.chosen(prefix)]:
                 passed = self.walk(box, self.overlays[prefix], part)
                 if passed[-1] in passed[:-1]:
                     self.loops.append(f"{self.now:.3f}: {[each.number for each in passed]}")

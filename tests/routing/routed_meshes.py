@@ -19,8 +19,8 @@ from smeg.documents.keys import NodeKey, node_key
 from smeg.documents.records import Route
 from smeg.documents.signing import document_hash
 from smeg.model import ipv4, shares
+from smeg.model.advertised_routes import Advertisement
 from smeg.model.members import Members
-from smeg.model.paths import Advertisement
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop, pack_routes, sign_route
 from smeg.model.load_sharing import part_of
-from smeg.model.paths import Advertisement, Hop, MeshPath, pack_paths, seal_path
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST
@@ -27,7 +27,7 @@ WIDE = grant(prefixes=("::/0",))
 
 def behind(daemon: Daemon, mesh: MadeMesh, prefix: IPv6Network) -> Advertisement:
     """An advertisement that a prefix is behind a member."""
-    return Advertisement(prefix, (MeshPath((Hop("", daemon.key, 0, part_of(daemon.address(mesh))),)),))
+    return Advertisement(prefix, (AdvertisedRoute((Hop("", daemon.key, 0, part_of(daemon.address(mesh))),)),))
 
 
 def parts_of(prefix: IPv6Network) -> list[IPv6Network]:
@@ -79,7 +79,10 @@ def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refu
     one = world.add("one", "a")
     liar = world.add("liar", "ab", given=WIDE)
     place, b = part_of(liar.address(world["a"])), world["b"].id
-    paths = (MeshPath((Hop(b, liar.key, 0, place, mask=1),)), MeshPath((Hop("", liar.key, 0, place, mask=2),)))
+    paths = (
+        AdvertisedRoute((Hop(b, liar.key, 0, place, mask=1),)),
+        AdvertisedRoute((Hop("", liar.key, 0, place, mask=2),)),
+    )
     papers: Papers = {(b, liar.key): tuple(liar.papers[b].certificates)}
     forge(world, liar, Advertisement(overlay_prefix(b), paths), papers=papers)
     world.settle()
@@ -97,9 +100,9 @@ def test_a_prefix_that_is_written_otherwise_is_none(label: str) -> None:
     liar = world.add("liar", "a", given=WIDE)
     world.settle()
     mesh = world["a"].id
-    path = seal_path(behind(liar, world["a"], LAN).paths[0], LAN, mesh, secret("person/liar"))
+    path = sign_route(behind(liar, world["a"], LAN).routes[0], LAN, mesh, secret("person/liar"))
     mute(world, liar)
-    world.say(mesh, liar.key, [annex(mesh, liar.key, f"offer:{label}", pack_paths([path]))])
+    world.say(mesh, liar.key, [annex(mesh, liar.key, f"offer:{label}", pack_routes([path]))])
     world.settle()
     assert one.vias(world["a"]) == {}
 
@@ -123,8 +126,8 @@ HOPS = st.builds(
 BODIES = st.one_of(
     st.binary(max_size=300),
     st.lists(
-        st.lists(HOPS, min_size=1, max_size=4).map(lambda hops: MeshPath(tuple(hops))), min_size=1, max_size=4
-    ).map(pack_paths),
+        st.lists(HOPS, min_size=1, max_size=4).map(lambda hops: AdvertisedRoute(tuple(hops))), min_size=1, max_size=4
+    ).map(pack_routes),
 )
 
 
@@ -156,7 +159,7 @@ def junk(world: Meshes, liar: Daemon, count: int) -> dict[str, bytes]:
         made = MadeMesh(f"{liar.label} {number}", persons=True)
         papers[made.id, liar.key] = tuple(made.founder(liar.label).certificates)
         prefix = overlay_prefix(made.id)
-        advertisements[prefix] = Advertisement(prefix, (MeshPath((Hop(made.id, liar.key, 3, place),)),))
+        advertisements[prefix] = Advertisement(prefix, (AdvertisedRoute((Hop(made.id, liar.key, 3, place),)),))
     return bodies(mesh, advertisements, papers, secret(f"person/{liar.label}"))
 
 
@@ -223,13 +226,13 @@ PATHS = st.lists(st.integers(1, 4).map(lambda number: NodeKey(bytes([number]) * 
 @given(st.lists(PATHS, max_size=12), st.integers(0, 12))
 def test_room_goes_in_turn_to_those_from_whom_offers_are_heard(paths: list[list[NodeKey]], most: int) -> None:
     mesh, own = MadeMesh("a").id, NodeKey(bytes(32))
-    signed = [MeshPath(tuple(Hop(mesh, node, 0, 0) for node in [*path, own])) for path in paths]
+    signed = [AdvertisedRoute(tuple(Hop(mesh, node, 0, 0) for node in [*path, own])) for path in paths]
     advertisements = {
         prefix: Advertisement(prefix, (path,)) for prefix, path in zip(LAN.subnets(4), signed, strict=False)
     }
     chosen = choose(mesh, advertisements, {}, most)
     assert len(chosen.advertisements) == min(len(advertisements), most) == len(advertisements) - chosen.left_out
-    heard_from = {prefix: advertisement.paths[0].hops[-2].node for prefix, advertisement in advertisements.items()}
+    heard_from = {prefix: advertisement.routes[0].hops[-2].node for prefix, advertisement in advertisements.items()}
     has = Counter(heard_from[prefix] for prefix in chosen.advertisements)
     for prefix in advertisements.keys() - chosen.advertisements.keys():
         assert max(has.values(), default=0) <= has[heard_from[prefix]] + 1

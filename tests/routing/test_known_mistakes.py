@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.device.desired_state import View, wanted
+from smeg.device.desired_state import View, desired_state
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
@@ -91,7 +91,7 @@ def test_a_shorter_route_replaces_all_equals_of_the_longer_one_and_they_all_retu
         return [{via for prefix, via in found.items() if prefix.subnet_of(to)} for found in routes]
 
     before = through()
-    assert {path.via for path in seats[0].table.paths.candidates(to)} == longer
+    assert {path.via for path in seats[0].table.path_vector.candidates(to)} == longer
     assert all(found and found <= longer for found in before)
     short.alive = True
     world.settle()
@@ -109,13 +109,13 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
     world.add("other", "bc", BRIDGE)
     world.settle()
     to = overlay_prefix(world["c"].id)
-    assert one.table.paths.taken(to)[0].path.hops[-1].mesh == world["c"].id
+    assert one.table.path_vector.chosen(to)[0].route.hops[-1].mesh == world["c"].id
     bridge.table.handle(m.MeshStopped(world["c"].id), world.now)
     del bridge.papers[world["c"].id]
     world.settle()
     world.wait()
     assert one.vias(world["a"])[to] == bridge.key
-    assert len(one.table.paths.taken(to)[0].path.hops) == 2
+    assert len(one.table.path_vector.chosen(to)[0].route.hops) == 2
 
 
 # Records of one member that must not harm the others.
@@ -142,7 +142,7 @@ def view(own: Node, known: Members, *dead: Node) -> View:
 @given(st.sets(st.integers(0, 5), max_size=6))
 def test_whose_endpoint_leads_nowhere_hinders_nobody_else(nowhere: set[int]) -> None:
     others = [HOME.founder(f"{'nowhere' if number in nowhere else 'here'}-{number}") for number in range(6)]
-    state = wanted(view(FOUNDER, members(FOUNDER, *others)), resolved)
+    state = desired_state(view(FOUNDER, members(FOUNDER, *others)), resolved)
     assert state is not None
     found = {peer.public_key: (peer.endpoint is None, len(peer.allowed_ips)) for peer in state.peers.values()}
     assert found == {other.wireguard_key: ("nowhere" in other.label, 1) for other in others}
@@ -151,11 +151,11 @@ def test_whose_endpoint_leads_nowhere_hinders_nobody_else(nowhere: set[int]) -> 
 def test_a_client_whose_peers_are_all_gone_has_an_interface_that_leads_to_nobody() -> None:
     client = HOME.joined("client", HOME.invite("client", given=grant(Role.CLIENT)), FOUNDER, given=grant(Role.CLIENT))
     known = members(FOUNDER, client)
-    state = wanted(view(client, known), resolved)
+    state = desired_state(view(client, known), resolved)
     assert state is not None
     assert len(state.peers) == 1
     for lonely in (view(client, known, FOUNDER), view(client, members(FOUNDER, client).change({FOUNDER.key: None}))):
-        state = wanted(lonely, resolved)
+        state = desired_state(lonely, resolved)
         assert state is not None
         assert state.peers == {}
         assert len(state.addresses) == 1

@@ -14,8 +14,8 @@ from smeg.config.values import rule
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
+from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.paths import Advertisement, Hop, MeshPath
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.builders import QUICK, grant
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, bridging, chain, forge
@@ -57,7 +57,7 @@ def lie(prefix: str, hop_mesh: str, given: Grant) -> tuple[Daemon, Meshes]:
     named = overlay_prefix(world["b"].id) if prefix == "b" else IPv6Network(prefix)
     mesh = world["b"].id if hop_mesh else ""
     place = part_of(liar.address(world["a"]))
-    forge(world, liar, Advertisement(named, (MeshPath((Hop(mesh, liar.key, 3, place),)),)))
+    forge(world, liar, Advertisement(named, (AdvertisedRoute((Hop(mesh, liar.key, 3, place),)),)))
     world.settle()
     return one, world
 
@@ -95,7 +95,7 @@ def test_a_prefix_inside_the_overlay_of_another_own_mesh_is_refused() -> None:
     two = world.add("two", "ab")
     liar = world.add("liar", "a", given=grant(prefixes=("fd00::/8",)))
     place = part_of(liar.address(world["a"]))
-    forge(world, liar, Advertisement(inside, (MeshPath((Hop("", liar.key, 3, place),)),)))
+    forge(world, liar, Advertisement(inside, (AdvertisedRoute((Hop("", liar.key, 3, place),)),)))
     world.settle()
     assert inside not in two.vias(world["a"])
     assert {alarm.problem.code for alarm in two.alarms} == {"route-refused"}

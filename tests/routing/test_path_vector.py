@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_prefix
-from smeg.model.paths import MAX_HOPS
+from smeg.model.advertised_routes import MAX_HOPS
 from smeg.routing import path_vector
 from smeg.routing.path_vector import PathVector
 from tests.routing.bridged_meshes import Box, World, mesh
@@ -56,8 +56,8 @@ def check_shortest(world: World) -> None:
     known = distances(world)
     for box in world.boxes:
         for each in world.members if box.alive else ():
-            taken = box.table.taken(overlay_prefix(each))
-            found = 0 if each in box.meshes else len(taken[0].path.hops) if taken else None
+            taken = box.table.chosen(overlay_prefix(each))
+            found = 0 if each in box.meshes else len(taken[0].route.hops) if taken else None
             assert found == known.get((box.number, each)), f"{box.number} to {each}"
 
 
@@ -148,12 +148,12 @@ def test_of_two_bridges_only_the_share_of_the_dead_one_moves_and_comes_back() ->
     world = World(1, [*bridges, *(Box(10 + n, (a,)) for n in range(60)), *(Box(100 + n, (b,)) for n in range(60))])
     world.rest()
     ends = world.boxes[3:]
-    before = {box.number: box.table.taken(overlay_prefix(b if a in box.meshes else a)) for box in ends}
+    before = {box.number: box.table.chosen(overlay_prefix(b if a in box.meshes else a)) for box in ends}
     assert {one.via for taken in before.values() for one in taken} == {bridge.key for bridge in bridges}
     world.kill(bridges[0])
     world.rest()
     for box in ends:
-        now = box.table.taken(overlay_prefix(b if a in box.meshes else a))
+        now = box.table.chosen(overlay_prefix(b if a in box.meshes else a))
         kept = {one.via: one.mask for one in now}
         for one in before[box.number]:
             assert one.via == bridges[0].key or kept[one.via] & one.mask == one.mask
@@ -161,7 +161,7 @@ def test_of_two_bridges_only_the_share_of_the_dead_one_moves_and_comes_back() ->
     check_symmetric(world)
     world.start(bridges[0])
     world.rest()
-    assert before == {box.number: box.table.taken(overlay_prefix(b if a in box.meshes else a)) for box in ends}
+    assert before == {box.number: box.table.chosen(overlay_prefix(b if a in box.meshes else a)) for box in ends}
 
 
 def test_a_prefix_behind_a_node_is_reached_from_every_mesh() -> None:
@@ -174,17 +174,17 @@ def test_a_prefix_behind_a_node_is_reached_from_every_mesh() -> None:
     world.rest()
     for box in world.boxes:
         if box is not gateway:
-            (taken,) = box.table.taken(lan)
+            (taken,) = box.table.chosen(lan)
             between = distances(world)[box.number, gateway.meshes[0]]
-            assert len(taken.path.hops) == between + 1
-            assert taken.path.hops[0].node == gateway.key
+            assert len(taken.route.hops) == between + 1
+            assert taken.route.hops[0].node == gateway.key
 
 
 def exit_of(world: World, box: Box, to: IPv6Network) -> list[Box]:
     """The boxes that a packet from here to a prefix behind a node passes."""
     passed = [box]
     while to not in passed[-1].behind:
-        taken = passed[-1].table.taken(to)
+        taken = passed[-1].table.chosen(to)
         passed.append(world.by_key[taken[0].via])
     return passed
 
@@ -201,7 +201,7 @@ def test_replies_from_behind_an_exit_return_by_the_same_path(seed: int) -> None:
         world.start(gateway)
     world.rest()
     for box in ends:
-        if lan in box.behind or not box.table.taken(lan):
+        if lan in box.behind or not box.table.chosen(lan):
             continue
         forth = exit_of(world, box, lan)
         if box.meshes != forth[-1].meshes:
@@ -214,8 +214,8 @@ def test_of_exits_in_the_own_mesh_all_are_given_to_choose_from() -> None:
     exits = [Box(n, (a,), (lan,), weight=n + 1) for n in range(3)]
     world = World(1, [*exits, Box(9, (a,))])
     world.rest()
-    taken = world.boxes[-1].table.taken(lan)
-    assert {(one.via, one.path.hops[0].weight) for one in taken} == {(box.key, box.weight) for box in exits}
+    taken = world.boxes[-1].table.chosen(lan)
+    assert {(one.via, one.route.hops[0].weight) for one in taken} == {(box.key, box.weight) for box in exits}
 
 
 def test_a_mesh_that_is_not_bridged_is_not_advertised() -> None:
@@ -236,7 +236,7 @@ def test_a_route_that_is_as_long_as_one_can_be_is_taken_but_not_advertised_on() 
     bridges = [Box(number, pair) for number, pair in enumerate(pairwise(ids))]
     world = World(1, bridges)
     world.rest()
-    reached = [len(taken[0].path.hops) for box in bridges if (taken := box.table.taken(overlay_prefix(ids[0])))]
+    reached = [len(taken[0].route.hops) for box in bridges if (taken := box.table.chosen(overlay_prefix(ids[0])))]
     assert max(reached) == MAX_HOPS
     advertisements = [advertisement for box in bridges for said in box.said.values() for advertisement in said.values()]
     assert max(advertisement.length for advertisement in advertisements) == MAX_HOPS

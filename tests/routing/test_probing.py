@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
-from smeg.edges.system.dialling import Dialling
+from smeg.edges.system.tcp_probe import TcpProbe
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing
@@ -76,7 +76,7 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
 
 
 def reaches(*targets: PublicEndpoint) -> bool:
-    attempt = Dialling(targets, 0)
+    attempt = TcpProbe(targets, 0)
     wait_for("the attempt ends", attempt.poll, TIMEOUT)
     attempt.close()
     return attempt.reached

@@ -128,7 +128,7 @@ def test_a_new_advertisement_matches_the_routes_of_the_own_device(
                 for prefix in (
                     prefix for prefix, advertisement in advertisements.items() if advertisement != before.get(prefix)
                 ):
-                    vias = {path.hops[-2].node for path in advertisements[prefix].paths if len(path.hops) > 1}
+                    vias = {path.hops[-2].node for path in advertisements[prefix].routes if len(path.hops) > 1}
                     assert vias == {route.via for route in routes[out_of].routes if prefix.supernet_of(route.prefix)}
         deadline = bridge.table.next_deadline()
         assert deadline is None or deadline > now

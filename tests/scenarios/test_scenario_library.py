@@ -23,8 +23,8 @@ from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.refresh import _HEAD, Refresh, _bits
-from smeg.model.paths import MAX_HOPS
-from smeg.routing.path_vector import PathVector, Taken
+from smeg.model.advertised_routes import MAX_HOPS
+from smeg.routing.path_vector import CandidateRoute, PathVector
 
 NAMES = [path.stem for path in library()]
 SMALL = 14
@@ -127,7 +127,7 @@ def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatc
 def test_a_route_without_its_loop_check_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, a bridge takes a route that crosses one of its own meshes."""
 
-    def wrong(self: PathVector, prefix: IPv6Network) -> list[Taken]:
+    def wrong(self: PathVector, prefix: IPv6Network) -> list[CandidateRoute]:
         if prefix in self._behind or prefix in self._overlays:
             return []
         advertisements = (
@@ -137,9 +137,9 @@ def test_a_route_without_its_loop_check_is_found(monkeypatch: pytest.MonkeyPatch
             if prefix in advertised
         )
         return [
-            Taken(mesh, path, path.mask)
+            CandidateRoute(mesh, path, path.mask)
             for mesh, advertisement in advertisements
-            for path in advertisement.paths
+            for path in advertisement.routes
             if len(path.hops) <= MAX_HOPS
         ]
 

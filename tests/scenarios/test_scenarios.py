@@ -233,11 +233,11 @@ def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
     script = made("timeline: [{at: 2 s, roam: peers-2}, {wait: 32 s, restart: peers-3}]\n"
                   "expect: {eventually: [{converged: , within: 10 s}], always: [no-live-node-pruned]}\n")  # fmt: skip
     stage = SimulatedStage(script, 7, 1)
-    moved, before = stage.players["peers-2"], stage.players["peers-2"].address
+    moved, before = stage.hosts["peers-2"], stage.hosts["peers-2"].address
     assert Director(script, stage, 7, 1).play().held
     assert moved.address != before
-    for name in stage.players:
-        members = stage.players[name].mesh_views[stage.ids["demo"]].members
+    for name in stage.hosts:
+        members = stage.hosts[name].mesh_views[stage.ids["demo"]].members
         assert [endpoint.host for endpoint in members[moved.key].record.gossip] == [moved.address]
 
 

@@ -41,14 +41,14 @@ def test_a_link_keeps_its_own_delay_and_loss_when_a_fault_ends(end: str) -> None
     lasts = ", lasts: 2 s" if "heal" in end else ""
     weather = f"{{at: 1 s, delay: {{by: 10 ms{lasts}}}}}, {{loss: {{share: 1 %{lasts}}}}}"
     _, stage = played(f"timeline: [{weather}, {end}]\n", FAR)
-    links = {name: player.station.link for name, player in stage.players.items() if player.station.link is not None}
+    links = {name: player.station.link for name, player in stage.hosts.items() if player.station.link is not None}
     assert links == {"far-1": Link(own_delay=0.1, own_loss=0.2)}
 
 
 def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_off() -> None:
     isolated = "timeline: [{isolate: peers-2}, {at: 1 s, isolate: {hosts: peers-2, receiving: yes}, as: deaf}]\n"
     _, stage = played(isolated + "lasts: 40 s\n")
-    seen = {name: stage.seen(name, "demo") for name in stage.players}
+    seen = {name: stage.seen(name, "demo") for name in stage.hosts}
     thought = {name: one.silent for name, one in seen.items() if one is not None}
     others = frozenset(thought) - {"peers-2"}
     assert thought["peers-2"] == others
@@ -58,7 +58,7 @@ def test_a_host_that_is_isolated_in_one_direction_and_then_in_the_other_is_cut_o
 def test_a_link_that_flaps_is_down_and_up_in_turn_and_up_in_the_end() -> None:
     done, stage = played("timeline: [{at: 1 s, flap: {hosts: peers-2, lasts: 4 s, down: 2 s, up: 1 s}}]\nlasts: 0\n")
     assert [(round(at), is_up) for at, _, is_up in done.series.acts] == [(1, False), (3, True), (4, False), (5, True)]
-    assert stage.players["peers-2"].station.link is None
+    assert stage.hosts["peers-2"].station.link is None
 
 
 # Clocks.
@@ -68,7 +68,7 @@ def test_short_jumps_of_a_clock_add_up() -> None:
     _, stage = played("timeline: [{clock: {hosts: peers-2, jump: 400 ms}}, {clock: {hosts: peers-2, jump: 400 ms}}]\n")
     runtime = stage.world.runtime
     stage.run(0.5 - runtime.time % 1)
-    runtimes = [stage.players[name].runtime for name in ("peers-1", "peers-2")]
+    runtimes = [stage.hosts[name].runtime for name in ("peers-1", "peers-2")]
     assert [host.wall() - WALL_START for host in runtimes] == [int(runtime.time), int(runtime.time) + 1]
 
 

@@ -11,8 +11,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.tunnels.measured_paths import EVERY, KEEP, LAST, LATE, MOST, SMALL, USED_FOR, Echo, MeasuredPaths
-from smeg.tunnels.path_size import CHECK, MIN_MTU, RAISE, STEP
+from smeg.tunnels.measured_paths import (
+    ECHO_INTERVAL,
+    ECHO_TIMEOUT,
+    ECHOES_AVERAGED,
+    MAX_MEASURED,
+    REMEMBER_SIZE_FOR,
+    SMALL,
+    USED_FOR,
+    Echo,
+    MeasuredPaths,
+)
+from smeg.tunnels.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, STEP
 from tests.builders import QUICK
 
 MTU = 1420
@@ -61,7 +71,7 @@ class Link:
 @given(st.integers(MIN_MTU, 1500), st.floats(0, 0.2), st.integers(0, 2**32))
 def test_packets_soon_are_as_large_as_the_link_takes_and_no_larger(takes: int, lost: float, seed: int) -> None:
     link = Link(takes, lost, seed)
-    link.play(RAISE / 2)
+    link.play(RAISE_INTERVAL / 2)
     assert link.size <= max(takes, MIN_MTU)
     if not lost:
         assert link.size > min(takes, MTU) - STEP
@@ -72,9 +82,9 @@ def test_a_link_that_takes_less_is_noticed_soon_and_one_that_takes_more_after_a_
     link.play(60)
     assert link.size == MTU
     link.takes = 1340
-    assert link.play(60, lambda: link.size == 1340) <= CHECK + 4
+    assert link.play(60, lambda: link.size == 1340) <= CHECK_INTERVAL + 4
     link.takes = 1500
-    assert link.play(2 * RAISE, lambda: link.size == MTU) <= RAISE + CHECK + 4
+    assert link.play(2 * RAISE_INTERVAL, lambda: link.size == MTU) <= RAISE_INTERVAL + CHECK_INTERVAL + 4
     fresh = Link(1340)
     assert fresh.play(60, lambda: fresh.size == 1340) <= 3
 
@@ -89,7 +99,7 @@ def test_a_path_that_takes_only_small_packets_is_noticed_soon_and_forgotten_when
     assert (link.size, link.paths.small_packets_only()) == (MTU, frozenset())
 
 
-@pytest.mark.parametrize("idle_for", range(int(CHECK) + 2))
+@pytest.mark.parametrize("idle_for", range(int(CHECK_INTERVAL) + 2))
 @pytest.mark.parametrize("full_for", [0, 12])
 def test_an_upload_that_fills_a_queue_does_not_make_a_path_narrow(idle_for: int, full_for: int) -> None:
     link = Link(1500)
@@ -115,47 +125,47 @@ def test_a_member_that_answers_no_ping_has_no_size_limit_and_no_quality() -> Non
 
 def test_time_and_loss_are_those_of_the_last_echoes() -> None:
     link = Link(1500)
-    link.play(LAST * EVERY)
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL)
     assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.03, 0.0)
     link.back = 0.2
     link.lost = 1.0
-    link.play(LAST * EVERY / 2)
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL / 2)
     assert link.paths.quality()[ONE].lost == pytest.approx(0.5, abs=0.1)
     link.lost = 0.0
-    link.play(LAST * EVERY + LATE)
+    link.play(ECHOES_AVERAGED * ECHO_INTERVAL + ECHO_TIMEOUT)
     assert (link.paths.quality()[ONE].round_trip, link.paths.quality()[ONE].lost) == (0.2, 0.0)
 
 
 def test_echoes_that_are_lost_while_the_tunnel_is_being_made_do_not_count() -> None:
     link = Link(1500, lost=1.0)
-    link.play(3 * EVERY)
+    link.play(3 * ECHO_INTERVAL)
     assert link.paths.quality() == {}
     link.lost = 0.0
-    link.play(EVERY + LATE)
+    link.play(ECHO_INTERVAL + ECHO_TIMEOUT)
     assert link.paths.quality()[ONE].lost == 0.0
 
 
 def test_a_path_that_nobody_uses_costs_nothing_and_its_size_is_remembered_for_a_while() -> None:
     link = Link(1300)
     link.play(30)
-    link.play(USED_FOR + EVERY, used=False)
+    link.play(USED_FOR + ECHO_INTERVAL, used=False)
     sent = link.sent
-    link.play(KEEP / 2, used=False)
+    link.play(REMEMBER_SIZE_FOR / 2, used=False)
     assert link.sent == sent
     assert (link.size, link.paths.quality()) == (1300, {})
-    link.play(KEEP, used=False)
+    link.play(REMEMBER_SIZE_FOR, used=False)
     assert (link.size, link.paths.next_deadline()) == (MTU, inf)
 
 
 def test_of_many_members_the_first_ones_are_measured() -> None:
     paths = MeasuredPaths()
-    keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MOST)]
+    keys = [NodeKey(number.to_bytes(32, "big")) for number in range(2 * MAX_MEASURED)]
     paths.used(keys, MTU, 0.0)
-    assert [echo.to for echo in paths.due(0.0) if echo.size == SMALL] == keys[:MOST]
+    assert [echo.to for echo in paths.due(0.0) if echo.size == SMALL] == keys[:MAX_MEASURED]
     # When the first ones have fallen silent, others get their turn.
     paths.due(USED_FOR)
-    paths.used(keys[MOST:], MTU, USED_FOR)
-    assert {echo.to for echo in paths.due(USED_FOR)} == set(keys[MOST:])
+    paths.used(keys[MAX_MEASURED:], MTU, USED_FOR)
+    assert {echo.to for echo in paths.due(USED_FOR)} == set(keys[MAX_MEASURED:])
 
 
 def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
@@ -165,5 +175,5 @@ def test_pings_lost_during_an_outage_do_not_count_as_loss() -> None:
     link.play(60)
     assert link.paths.quality()[ONE].lost > 0.3
     link.takes = 1500
-    link.play(2 * EVERY)
+    link.play(2 * ECHO_INTERVAL)
     assert link.paths.quality()[ONE].lost == 0

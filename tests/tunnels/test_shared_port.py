@@ -27,13 +27,13 @@ class Port:
         self.sessions: set[int] = set()
         self.flows: set[Flow] = set()
 
-    def take(self, sessions: Collection[int]) -> None:
+    def receive_sessions(self, sessions: Collection[int]) -> None:
         self.sessions = set(sessions)
 
-    def speed_up(self, flows: Collection[Flow]) -> None:
+    def offload(self, flows: Collection[Flow]) -> None:
         self.flows = set(flows)
 
-    def left(self) -> set[Flow]:
+    def offloaded_flows(self) -> set[Flow]:
         return self.flows
 
     def forget(self) -> None:

@@ -13,7 +13,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from smeg.device.hops import Hops
-from smeg.device.relays import ClientRelays, direct_peers, tunnels
+from smeg.device.relays import ClientRelays, direct_peers, relays_of
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -71,7 +71,7 @@ def _of_peer(own: NodeKey, members: Members, dead: AbstractSet[NodeKey]) -> Hops
     to = {key: key for key in members.rings.peers if key != own and key not in dead}
     neighbours = set(to)
     for key in members.rings.clients:
-        found = tunnels(members[key], members, dead)
+        found = relays_of(members[key], members, dead)
         if found is None:
             continue
         if key not in dead:
@@ -82,7 +82,7 @@ def _of_peer(own: NodeKey, members: Members, dead: AbstractSet[NodeKey]) -> Hops
 
 
 def _of_client(own: Member, members: Members, dead: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
-    own_relays = tunnels(own, members, dead)
+    own_relays = relays_of(own, members, dead)
     if own_relays is None:
         return Hops(frozenset(), {})
     own_relays = replace(own_relays, direct=own_relays.direct | agreed - {own_relays.relay})
@@ -90,7 +90,7 @@ def _of_client(own: Member, members: Members, dead: AbstractSet[NodeKey], agreed
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
     others = members.rings.clients if own_relays.direct else ()
     for key in others:
-        their_relays = tunnels(members[key], members, dead) if key != own.key and key not in dead else None
+        their_relays = relays_of(members[key], members, dead) if key != own.key and key not in dead else None
         between = _between(own_relays, their_relays) if their_relays is not None else None
         if between not in (None, own_relays.relay):
             to[key] = between
@@ -110,7 +110,7 @@ def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | 
 
 def _last_relay(own: Member, client: Member, members: Members, dead: AbstractSet[NodeKey]) -> NodeKey:
     """The relay that has a tunnel with this client, on the way from this node."""
-    their_relays, own_relays = (tunnels(each, members, dead) for each in (client, own))
+    their_relays, own_relays = (relays_of(each, members, dead) for each in (client, own))
     assert their_relays is not None, "a relay leads to it"
     between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
     return between or their_relays.relay

@@ -95,7 +95,7 @@ class DialBackAttempt:
         if now < self._deadline and not (reached and (self._ponged or self._echo is None)):
             return None
         request = self._request
-        found = m.Reached(self._tcp, self._udp, self._outside) if reached or self._conclusive else None
+        found = m.DialBackResult(self._tcp, self._udp, self._outside) if reached or self._conclusive else None
         if found is not None and reached:
             found = replace(found, unpublished=self._unpublished)
         return m.DialledBack(request.mesh, request.member.key, request.number, found, self._ponged)

@@ -45,7 +45,7 @@ class RouterPort:
 
     async def _keep_open(self) -> None:
         while True:
-            await asyncio.sleep(self._mappings.next_deadline())
+            await asyncio.sleep(self._mappings.seconds_until_check())
             await self._renew()
 
     async def _renew(self) -> Endpoint | None:

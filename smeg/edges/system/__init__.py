@@ -4,12 +4,12 @@
 |---|---|
 | addresses, routes, settings, and their changes | `interfaces`, `host_routes`, `sysctls`, `host_watch` |
 | reaching other hosts outside the meshes | `underlay`, `resolver`, `nameservers`, `nat64`, `sockets` |
-| probes | `echo`, `pings`, `udp_probes`, `dialling`, `traffic_sample` |
+| probes | `echo`, `pings`, `udp_probes`, `tcp_probe`, `traffic_sample` |
 | smegmesh's own tables of nftables | `filter_table`, `address_guard` |
-| the firewalls of other programs | `packet_filters` reads, `filter_keeper` and `firewalld` open, `firewalls` advises |
+| the firewalls of other programs | `packet_filters`, `forward_rules`, `firewalld`, `firewall_advice` |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |
 | the names of members | `hosts_file`, `resolved`, `short_names` |
 | other programs | `commands` waits for one, `command_sequence` does not; `hook_run`, `other_process` |
 | smeg-node as a process | `service`, `service_notice`, `standard_streams`, `own_process` |
-| the facts for `smeg-cli doctor` | `host` |
+| the facts for `smeg-cli doctor` | `host_facts` |
 """

@@ -14,7 +14,7 @@ SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 
 
 @dataclass(frozen=True, slots=True)
-class Ran:
+class CommandResult:
     """The result of a program."""
 
     output: str
@@ -27,25 +27,25 @@ class Ran:
         return not self.error
 
 
-def found(program: str) -> str | None:
+def find_program(program: str) -> str | None:
     """The path of a program, or None if it is not installed."""
     return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
 
 
-def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Ran:
+def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> CommandResult:
     """Run a program to its end. `timeout` is in seconds."""
-    path = found(command[0])
+    path = find_program(command[0])
     if path is None:
-        return Ran("", f"{command[0]} is not installed")
+        return CommandResult("", f"{command[0]} is not installed")
     try:
         done = subprocess.run(
             [path, *command[1:]], input=stdin.encode(), capture_output=True, timeout=timeout, check=False
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        return Ran("", str(error))
+        return CommandResult("", str(error))
     if done.returncode != 0:
         lines = done.stderr.decode(errors="replace").strip().splitlines()
         # Some programs print their usage first, others quote the faulty input last. So prefer a line with "error".
         errors = [line for line in lines if "error" in line.lower()] or lines
-        return Ran("", errors[0] if errors else f"{command[0]} ended with status {done.returncode}")
-    return Ran(done.stdout.decode(errors="replace"), "")
+        return CommandResult("", errors[0] if errors else f"{command[0]} ended with status {done.returncode}")
+    return CommandResult(done.stdout.decode(errors="replace"), "")

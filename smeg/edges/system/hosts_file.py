@@ -16,7 +16,7 @@ from ipaddress import IPv4Network, IPv6Network
 from signal import SIGURG
 
 from smeg.errors import LocalError
-from smeg.names.hosts_file import Given, MeshZones, with_names
+from smeg.names.hosts_file import HostEntry, MeshZones, with_names
 
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
@@ -36,7 +36,12 @@ class HostsFile:
         """The names that were written last, and the state of the file after that."""
 
     def write(
-        self, names: Iterable[Given], meshes: MeshZones, known: Iterable[str] = (), now: float = 0.0, last: bool = False
+        self,
+        names: Iterable[HostEntry],
+        meshes: MeshZones,
+        known: Iterable[str] = (),
+        now: float = 0.0,
+        last: bool = False,
     ) -> bool:
         """Write exactly these names of members into the file: see `with_names`.
 

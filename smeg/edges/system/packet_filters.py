@@ -16,7 +16,7 @@ from typing import Any
 
 import orjson
 
-from smeg.edges.system.commands import found, run
+from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.sysctls import read_kernel_file
 
 OWN_TABLES = "smeg-"
@@ -96,7 +96,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
     tables = set()
     seen: set[str] = set()
     for program, family in ((name, family) for name, family in _IPTABLES if family in families):
-        path = found(f"{program}-save")
+        path = find_program(f"{program}-save")
         if path is None or (program.endswith("-legacy") and not has_legacy(family)):
             continue
         kind = os.path.realpath(path) + program.partition("-")[0]
@@ -112,7 +112,7 @@ def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> 
             # This variant of iptables stores its rules in nftables. Only iptables itself may change them, or it cannot
             # read them any more.
             tables.add("ip filter" if family == 4 else "ip6 filter")
-    if found("nft"):
+    if find_program("nft"):
         listing = run(["nft", "-j", "list", "ruleset"])
         if listing.worked:
             chains += [

@@ -59,7 +59,7 @@ class PortMappings:
                 raise
         return {port: opened.endpoint for port, opened in self._opened.items()}
 
-    def next_deadline(self) -> float:
+    def seconds_until_check(self) -> float:
         """In how many seconds to call `keep_open` again."""
         return max(MIN_CHECK_INTERVAL, min(CHECK_EVERY, self._renew_at - clock()))
 

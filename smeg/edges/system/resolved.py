@@ -80,7 +80,7 @@ class ResolvedLinks:
         return tuple(link.problem for link in self._links.values() if link.problem is not None)
 
     @property
-    def told(self) -> bool:
+    def is_registered(self) -> bool:
         """Whether any interface has been registered."""
         return any(link.registered is not None for link in self._links.values())
 
@@ -95,7 +95,7 @@ class ResolvedLinks:
     def remove(self, mesh: str) -> None:
         self._links.pop(mesh, None)
 
-    def look(self, server: str, now: float) -> Problem | None:
+    def poll_registration(self, server: str, now: float) -> Problem | None:
         """Continue the running registration, or start the next. `server` is `ADDRESS:PORT`. Returns a problem that has
         just occurred."""
         failed = None

@@ -77,7 +77,7 @@ class Resolver:
         """The endpoints of this host with this UDP port."""
         return tuple(Endpoint(host, port) for host in sorted(read_local_networks().own))
 
-    def ask_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
+    def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
         with self._lock:
             for host in {nat64.NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():

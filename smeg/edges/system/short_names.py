@@ -35,14 +35,14 @@ class ShortNames:
         self._changed = changed
         self._configuration = configuration
         self._configured = ""
-        """The content of the resolver's configuration file at the last call of `known`."""
+        """The content of the resolver's configuration file at the last call of `taken_names`."""
         self._answers: dict[str, bool] = {}
         self._resolved_at: dict[str, float] = {}
         """When the last answer for each name came."""
         self._retry_at = 0.0
         self._pending: set[str] = set()
 
-    def known(self, labels: Collection[str], meshes: Collection[Network], now: float) -> frozenset[str]:
+    def taken_names(self, labels: Collection[str], meshes: Collection[Network], now: float) -> frozenset[str]:
         """The names among `labels` that resolve to an address outside the meshes, as far as the answers have come.
 
         A name without an answer counts as one of them if there is a search domain, and does not if there is none.

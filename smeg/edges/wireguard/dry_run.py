@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from ipaddress import IPv6Network
 from zlib import crc32
 
-from smeg.device.simulated import Simulated
+from smeg.device.interface_model import InterfaceModel
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
 from smeg.model.device import DeviceState, InterfaceSpec, Operation, PeerStats, SetInterface, Table
@@ -27,7 +27,7 @@ class DryRunBackend:
     kind = "dry-run"
 
     def __init__(self) -> None:
-        self._state: Simulated | None = None
+        self._state: InterfaceModel | None = None
 
     def open(self, spec: InterfaceSpec) -> None:
         check_name(spec.name)
@@ -43,7 +43,7 @@ class DryRunBackend:
             routes=(),
             peers={},
         )
-        self._state = Simulated(state)
+        self._state = InterfaceModel(state)
 
     def read(self) -> DeviceState:
         return self._opened().state()
@@ -71,7 +71,7 @@ class DryRunBackend:
     def close(self) -> None:
         self._state = None
 
-    def _opened(self) -> Simulated:
+    def _opened(self) -> InterfaceModel:
         if self._state is None:
             raise device_gone("that was never opened, or closed since,")
         return self._state

@@ -13,7 +13,7 @@ from pathlib import Path
 from smeg.device.plan import batches
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.address_guard import AddressGuard
-from smeg.edges.system.filter_keeper import FilterKeeper
+from smeg.edges.system.forward_rules import FilterKeeper
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.sysctls import read_forwarding, turn_on
 from smeg.edges.wireguard.allowed_ips import AllowedIps
@@ -133,7 +133,7 @@ class HostBackend(ABC):
             unmarked_routes=routes[Table.UNMARKED],
             own_routes=routes[Table.OWN],
             behind=interface.spec.behind,
-            ruled=interface.routes.is_settled(link.index, addresses, routes, interface.spec),
+            has_policy_rules=interface.routes.is_settled(link.index, addresses, routes, interface.spec),
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:

@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses
 from typing import Literal
 
-from smeg.edges.system.filter_keeper import FilterKeeper
 from smeg.edges.system.filter_table import FilterTable
+from smeg.edges.system.forward_rules import FilterKeeper
 from smeg.edges.system.nameservers import nameservers
 from smeg.edges.system.packet_filters import OWN_TABLES
 from smeg.edges.wireguard.exit_guard import FAMILY, INSTALL, MESHES, near, own_networks

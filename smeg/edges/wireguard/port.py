@@ -83,7 +83,7 @@ class WireGuardPort:
             raise
         return made
 
-    def take(self, sessions: Collection[int]) -> None:
+    def receive_sessions(self, sessions: Collection[int]) -> None:
         """Receive the data packets with these session numbers, too. If there are too many for the filter, all data
         packets are received."""
         words = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
@@ -94,13 +94,13 @@ class WireGuardPort:
                 # The old filter and the new one need more memory than `net.core.optmem_max` allows.
                 _attach(each, self._port, None)
 
-    def speed_up(self, flows: Collection[Flow]) -> None:
+    def offload(self, flows: Collection[Flow]) -> None:
         """Have the kernel pass on these packets, as far as it can. The others are still received here."""
         self._offload.set(flows)
 
-    def left(self) -> Collection[Flow]:
+    def offloaded_flows(self) -> Collection[Flow]:
         """The packets that the kernel still passes on for an earlier daemon."""
-        return self._offload.left() if self.opened else ()
+        return self._offload.offloaded_flows() if self.opened else ()
 
     def forget(self) -> None:
         """Have the kernel pass on nothing any more."""

@@ -100,7 +100,7 @@ class RelayOffload:
         self._generation = before + 1
         return passed
 
-    def left(self) -> frozenset[Flow]:
+    def offloaded_flows(self) -> frozenset[Flow]:
         """The flows in the rules that an earlier daemon has left."""
         listed = run(["nft", "list", "table", "netdev", self._table])
         return frozenset(map(_flow, _ELEMENT.finditer(listed.output))) if listed.worked else frozenset()

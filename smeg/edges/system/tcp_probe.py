@@ -11,7 +11,7 @@ from smeg.config.values import PublicEndpoint
 from smeg.edges.system.sockets import underlay_socket
 
 
-class Dialling:
+class TcpProbe:
     """`mark` is the firewall mark that keeps the connections out of this host's own tunnels."""
 
     def __init__(self, targets: Iterable[PublicEndpoint], mark: int) -> None:

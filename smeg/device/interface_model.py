@@ -27,12 +27,12 @@ from smeg.model.device import (
 
 def simulate(now: DeviceState, operations: Iterable[Operation]) -> DeviceState:
     """The state of the interface after `operations`."""
-    simulated = Simulated(now)
+    simulated = InterfaceModel(now)
     simulated.apply(operations)
     return simulated.state()
 
 
-class Simulated:
+class InterfaceModel:
     """An interface that operations change. The cost depends on what changes, not on the number of peers."""
 
     def __init__(self, state: DeviceState) -> None:
@@ -71,7 +71,13 @@ class Simulated:
                 case SetInterface(listen_port, mtu, behind):
                     port = listen_port or self._state.listen_port
                     self._state = replace(
-                        self._state, listen_port=port, mtu=mtu, up=True, fwmark=MARK, behind=behind, ruled=True
+                        self._state,
+                        listen_port=port,
+                        mtu=mtu,
+                        up=True,
+                        fwmark=MARK,
+                        behind=behind,
+                        has_policy_rules=True,
                     )
                 case AddAddress(address):
                     self._addresses.add(address)
@@ -105,12 +111,12 @@ class Simulated:
                 left = tuple(other for other in peers[robbed].allowed_ips if other != prefix)
                 peers[robbed] = replace(peers[robbed], allowed_ips=left)
             owners[prefix] = peer.public_key
-        peer = in_order(peer)
+        peer = with_sorted_prefixes(peer)
         if peer.endpoint is None and before is not None and before.endpoint is not None:
             peer = replace(peer, endpoint=before.endpoint)
         peers[peer.public_key] = peer
 
 
-def in_order(peer: WgPeer) -> WgPeer:
+def with_sorted_prefixes(peer: WgPeer) -> WgPeer:
     """The peer with its prefixes sorted."""
     return replace(peer, allowed_ips=tuple(sorted(peer.allowed_ips)))

@@ -27,7 +27,7 @@ _HOP = struct.Struct(f">{MESH_ID_BYTES}s{KEY_BYTES}sBBBI")
 HOP_BYTES = _HOP.size + 2 + SIGNATURE_BYTES
 """bytes of a hop without names."""
 MAX_NAME = 63
-MAX_PATHS = 5600
+MAX_ROUTE_BYTES = 5600
 """bytes of all routes of one advertisement, which has to fit into a document. With short names this is enough for about
 forty hops. Hops that several routes share count once."""
 _NO_MESH = bytes(MESH_ID_BYTES)
@@ -69,7 +69,7 @@ class Hop:
 
 
 @dataclass(frozen=True, slots=True)
-class MeshPath:
+class AdvertisedRoute:
     """A route to some parts of a prefix."""
 
     hops: tuple[Hop, ...]
@@ -86,16 +86,16 @@ class Advertisement:
     for the same part of the prefix."""
 
     prefix: IPv6Network
-    paths: tuple[MeshPath, ...]
+    routes: tuple[AdvertisedRoute, ...]
 
     @property
     def length(self) -> int:
-        return len(self.paths[0].hops)
+        return len(self.routes[0].hops)
 
     @property
     def overlay(self) -> bool:
         """Whether the prefix is that of a mesh, and not of a network behind a node."""
-        return bool(self.paths[0].hops[0].mesh)
+        return bool(self.routes[0].hops[0].mesh)
 
 
 Advertisements = Mapping[IPv6Network, Advertisement]
@@ -103,14 +103,14 @@ Allowed = Callable[[str, NodeKey], Grant | None]
 """Maps a mesh id and a node to what the node's certificate in that mesh allows; None if it is not a proven member."""
 
 
-def seal_path(route: MeshPath, prefix: IPv6Network, into: str, seed: Secret) -> MeshPath:
+def sign_route(route: AdvertisedRoute, prefix: IPv6Network, into: str, seed: Secret) -> AdvertisedRoute:
     """Sign the last hop, which is this node's own."""
     *before, own = route.hops
     signature = sign(seed, own.covered(prefix, into, before[-1].signature if before else b""))
-    return MeshPath((*before, replace(own, signature=signature)))
+    return AdvertisedRoute((*before, replace(own, signature=signature)))
 
 
-def pack_paths(routes: Iterable[MeshPath]) -> bytes:
+def pack_routes(routes: Iterable[AdvertisedRoute]) -> bytes:
     """Pack several routes to one prefix as a tree: each hop once, after the number of the hop before it."""
     numbers: dict[tuple[Hop, ...], int] = {(): 0}
     entries: list[bytes] = []
@@ -123,10 +123,10 @@ def pack_paths(routes: Iterable[MeshPath]) -> bytes:
     return b"".join(entries)
 
 
-def unpack_paths(raw: bytes) -> tuple[MeshPath, ...]:
-    """Inverse of `pack_paths`. Checks only the form and the limits. Raises `RemoteError`."""
-    if not 0 < len(raw) <= MAX_PATHS:
-        raise RemoteError("malformed", f"the paths have {len(raw)} bytes, and the limit is {MAX_PATHS}")
+def unpack_routes(raw: bytes) -> tuple[AdvertisedRoute, ...]:
+    """Inverse of `pack_routes`. Checks only the form and the limits. Raises `RemoteError`."""
+    if not 0 < len(raw) <= MAX_ROUTE_BYTES:
+        raise RemoteError("malformed", f"the paths have {len(raw)} bytes, and the limit is {MAX_ROUTE_BYTES}")
     chains: list[tuple[Hop, ...]] = [()]
     before: set[int] = set()
     at = 0
@@ -137,7 +137,7 @@ def unpack_paths(raw: bytes) -> tuple[MeshPath, ...]:
         before.add(number)
         hop, at = _unpack_hop(raw, at + 1)
         chains.append((*chains[number], hop))
-    return tuple(MeshPath(hops) for number, hops in enumerate(chains) if number not in before)
+    return tuple(AdvertisedRoute(hops) for number, hops in enumerate(chains) if number not in before)
 
 
 def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
@@ -173,7 +173,7 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     """Raise `RemoteError` unless the advertisement is consistent and every hop is signed. This is the expensive part of
     the check, and its result never changes."""
     covered = 0
-    for route in advertisement.paths:
+    for route in advertisement.routes:
         if route.hops[-1].node != by:
             raise RemoteError("forged-way", "the path is offered by another node")
         if (
@@ -189,7 +189,7 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
 def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed: Allowed) -> None:
     """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix. A route into
     another mesh needs no permission, because its hops prove that it leads there."""
-    for route in advertisement.paths:
+    for route in advertisement.routes:
         where = memberships(route, into)
         if any(allowed(*membership) is None for membership in where):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
@@ -210,17 +210,17 @@ def may_advertise(granted: Grant, prefix: IPv6Network) -> bool:
     return any(prefix.subnet_of(wider) for wider in granted.prefixes)
 
 
-def memberships(route: MeshPath, into: str) -> list[tuple[str, NodeKey]]:
+def memberships(route: AdvertisedRoute, into: str) -> list[tuple[str, NodeKey]]:
     """For each hop, the mesh of which its bridge has to be a member, and the bridge."""
     return [(hop.mesh or mesh, hop.node) for hop, mesh in zip(route.hops, _entered(route, into), strict=True)]
 
 
-def _entered(route: MeshPath, into: str) -> list[str]:
+def _entered(route: AdvertisedRoute, into: str) -> list[str]:
     """For each hop, the mesh into which it advertises."""
     return [*(hop.mesh for hop in route.hops[1:]), into]
 
 
-def _check_hops(route: MeshPath, prefix: IPv6Network, into: str) -> None:
+def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
     first, entered = route.hops[0], _entered(route, into)
     crossed = [hop.mesh for hop in route.hops if hop.mesh] + [into]
     if len(set(crossed)) < len(crossed) or "" in entered:

@@ -17,7 +17,7 @@ from smeg import __file__ as installed
 from smeg import __version__
 from smeg.answers.checkup import DaemonFacts, Facts
 from smeg.config.configuration import Config
-from smeg.edges.system.commands import found, run
+from smeg.edges.system.commands import find_program, run
 from smeg.edges.system.host_routes import default_routes
 from smeg.edges.system.host_watch import PROTOCOL_OF_ROUTES
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
@@ -48,12 +48,12 @@ def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, na
         root=os.geteuid() == 0,
         net_admin=_has_capability(_NET_ADMIN),
         module=_module("wireguard"),
-        program=found(config.wireguard_program),
+        program=find_program(config.wireguard_program),
         tun=_tun(),
         ipv6=Path("/proc/net/if_inet6").exists(),
         ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
         forwarding=read_kernel_file(CONF / "all" / "forwarding") == "1",
-        forced=(CONF / "default" / "force_forwarding").exists(),
+        can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
         listening=_listening(config),
         synchronised=_synchronised(),
         wall=time.time(),
@@ -63,9 +63,11 @@ def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, na
         links=_interfaces_with(addresses),
         rules_removed=_networkd_removes_rules(),
         names=_lookup_errors([*own, *names]),
-        unasked=_own_zone_error(f"_ns.{daemon.zone}", daemon.serves) if daemon is not None and daemon.zone else None,
+        resolver_error=_own_zone_error(f"_ns.{daemon.zone}", daemon.serves)
+        if daemon is not None and daemon.zone
+        else None,
         daemon=daemon,
-        silent=silent,
+        daemon_error=silent,
     )
 
 

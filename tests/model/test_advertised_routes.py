@@ -13,20 +13,20 @@ from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.certificates import EVERYWHERE, Grant, Role
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.errors import RemoteError
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.paths import (
+from smeg.model.advertised_routes import (
     HOP_BYTES,
-    MAX_PATHS,
+    MAX_ROUTE_BYTES,
+    AdvertisedRoute,
     Advertisement,
     Allowed,
     Hop,
-    MeshPath,
     check_allowed,
     check_signed,
-    pack_paths,
-    seal_path,
-    unpack_paths,
+    pack_routes,
+    sign_route,
+    unpack_routes,
 )
+from smeg.model.load_sharing import DEFAULT
 from tests.builders import QUICK, secret
 
 MESHES = [mesh_id(bytes([number]) * 32) for number in range(5)]
@@ -49,35 +49,35 @@ def allowed(mesh: str, node: NodeKey) -> Grant | None:
     return grant(*EVERYWHERE) if mesh in MESHES[number : number + 2] else None
 
 
-def chain(length: int, prefix: IPv6Network | None = None) -> MeshPath:
+def chain(length: int, prefix: IPv6Network | None = None) -> AdvertisedRoute:
     """A path from mesh 0, or from a prefix behind bridge 0, into the mesh with the number `length`."""
     to = prefix or overlay_prefix(MESHES[0])
-    path = MeshPath(())
+    path = AdvertisedRoute(())
     for number in range(length):
         mesh = "" if prefix and not number else MESHES[number]
         hop = Hop(mesh, node_key(SEEDS[number]), number, number + 1, name=f"b{number}", mesh_name="home" * number)
-        path = seal_path(MeshPath((*path.hops, hop)), to, MESHES[number + 1], SEEDS[number])
+        path = sign_route(AdvertisedRoute((*path.hops, hop)), to, MESHES[number + 1], SEEDS[number])
     return path
 
 
-def check(path: MeshPath, into: int, by: int, prefix: IPv6Network | None = None) -> None:
+def check(path: AdvertisedRoute, into: int, by: int, prefix: IPv6Network | None = None) -> None:
     advertisement = Advertisement(prefix or overlay_prefix(MESHES[0]), (path,))
     check_advertisement(advertisement, MESHES[into], node_key(SEEDS[by]), allowed)
 
 
 def check_all(raw: bytes, into: int) -> None:
-    for path in unpack_paths(raw):
+    for path in unpack_routes(raw):
         check(path, into, into - 1)
 
 
-def refused(code: str, path: MeshPath, into: int, by: int, prefix: IPv6Network | None = None) -> None:
+def refused(code: str, path: AdvertisedRoute, into: int, by: int, prefix: IPv6Network | None = None) -> None:
     with pytest.raises(RemoteError) as error:
         check(path, into, by, prefix)
     assert error.value.problem.code == code
 
 
-def wired(path: MeshPath) -> MeshPath:
-    (got,) = unpack_paths(pack_paths([path]))
+def wired(path: AdvertisedRoute) -> AdvertisedRoute:
+    (got,) = unpack_routes(pack_routes([path]))
     return got
 
 
@@ -87,22 +87,22 @@ def test_a_path_signed_by_each_bridge_is_accepted_after_the_wire(length: int) ->
     check(wired(chain(length, LAN)), length, length - 1, LAN)
 
 
-def resign(path: MeshPath, into: int, by: int) -> MeshPath:
-    return seal_path(path, overlay_prefix(MESHES[0]), MESHES[into], SEEDS[by])
+def resign(path: AdvertisedRoute, into: int, by: int) -> AdvertisedRoute:
+    return sign_route(path, overlay_prefix(MESHES[0]), MESHES[into], SEEDS[by])
 
 
 def test_a_bridge_cannot_leave_out_one_before_it() -> None:
     hops = chain(3).hops
-    refused("bad-signature", resign(MeshPath((hops[0], hops[2])), 3, 2), 3, 2)
-    refused("forged-way", resign(MeshPath(hops[1:]), 3, 2), 3, 2)
+    refused("bad-signature", resign(AdvertisedRoute((hops[0], hops[2])), 3, 2), 3, 2)
+    refused("forged-way", resign(AdvertisedRoute(hops[1:]), 3, 2), 3, 2)
 
 
 def test_a_bridge_cannot_claim_a_mesh_that_it_is_not_in() -> None:
     own = Hop(MESHES[0], node_key(SEEDS[2]), 0, 0)
-    refused("unproven-way", resign(MeshPath((own,)), 3, 2), 3, 2)
+    refused("unproven-way", resign(AdvertisedRoute((own,)), 3, 2), 3, 2)
     # A bridge also cannot claim that it was in the mesh into which another one offers.
     near = replace(chain(3).hops[2], mesh=MESHES[1])
-    refused("unproven-way", resign(MeshPath((chain(1).hops[0], near)), 3, 2), 3, 2)
+    refused("unproven-way", resign(AdvertisedRoute((chain(1).hops[0], near)), 3, 2), 3, 2)
 
 
 def test_a_route_counts_only_in_the_mesh_and_from_the_node_for_which_it_was_made() -> None:
@@ -113,13 +113,13 @@ def test_a_route_counts_only_in_the_mesh_and_from_the_node_for_which_it_was_made
 def test_a_route_through_one_mesh_twice_is_a_loop() -> None:
     hops = chain(2).hops
     back = Hop(MESHES[2], node_key(SEEDS[1]), 0, 0)
-    refused("looping-way", resign(MeshPath((*hops, back)), 1, 1), 1, 1)
+    refused("looping-way", resign(AdvertisedRoute((*hops, back)), 1, 1), 1, 1)
 
 
 def test_a_bridge_cannot_take_parts_that_were_not_advertised_to_it() -> None:
     part = replace(chain(1).hops[0], mask=1)
-    first = resign(MeshPath((part,)), 1, 0)
-    refused("forged-way", resign(MeshPath((*first.hops, replace(chain(2).hops[1], mask=3))), 2, 1), 2, 1)
+    first = resign(AdvertisedRoute((part,)), 1, 0)
+    refused("forged-way", resign(AdvertisedRoute((*first.hops, replace(chain(2).hops[1], mask=3))), 2, 1), 2, 1)
 
 
 def advertised(prefix: IPv6Network, granted: Grant) -> None:
@@ -150,34 +150,36 @@ def test_the_route_into_another_mesh_needs_no_permission() -> None:
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 2), st.integers(0, 2)), min_size=1, max_size=9))
 def test_routes_that_share_hops_come_out_of_the_wire_as_they_went_in(drawn: list[tuple[int, int, int]]) -> None:
     paths = [
-        MeshPath(tuple(Hop(MESHES[0], node_key(SEEDS[0]), *turns[:2]) for turns in [drawn[0], *drawn[:n]]))
+        AdvertisedRoute(tuple(Hop(MESHES[0], node_key(SEEDS[0]), *turns[:2]) for turns in [drawn[0], *drawn[:n]]))
         for n in (1, 2)
     ]
-    paths += [MeshPath(tuple(Hop(MESHES[1], node_key(SEEDS[n % 5]), n, a, b + 1) for n, (_, a, b) in enumerate(drawn)))]
+    paths += [
+        AdvertisedRoute(tuple(Hop(MESHES[1], node_key(SEEDS[n % 5]), n, a, b + 1) for n, (_, a, b) in enumerate(drawn)))
+    ]
     ends = [
         path
         for path in dict.fromkeys(paths)
         if not any(other.hops[: len(path.hops)] == path.hops for other in paths if other != path)
     ]
-    unsigned = [MeshPath(tuple(replace(hop, signature=bytes(64)) for hop in path.hops)) for path in ends]
-    assert sorted(unpack_paths(pack_paths(unsigned)), key=repr) == sorted(unsigned, key=repr)
+    unsigned = [AdvertisedRoute(tuple(replace(hop, signature=bytes(64)) for hop in path.hops)) for path in ends]
+    assert sorted(unpack_routes(pack_routes(unsigned)), key=repr) == sorted(unsigned, key=repr)
 
 
 @QUICK
 @given(st.integers(1, 4), st.data())
 def test_one_changed_byte_is_noticed(length: int, data: st.DataObject) -> None:
-    raw = bytearray(pack_paths([chain(length)]))
+    raw = bytearray(pack_routes([chain(length)]))
     raw[data.draw(st.integers(0, len(raw) - 1))] ^= data.draw(st.integers(1, 255))
     with pytest.raises((RemoteError, ValueError)):
         check_all(bytes(raw), length)
 
 
-@pytest.mark.parametrize("size", [0, 1, HOP_BYTES, HOP_BYTES + 2, MAX_PATHS + 1])
+@pytest.mark.parametrize("size", [0, 1, HOP_BYTES, HOP_BYTES + 2, MAX_ROUTE_BYTES + 1])
 def test_packed_paths_of_a_wrong_size_are_refused(size: int) -> None:
     with pytest.raises(RemoteError):
-        unpack_paths(bytes(size))
+        unpack_routes(bytes(size))
 
 
 def test_a_secret_signs_only_its_own_hop() -> None:
-    path = seal_path(chain(1), overlay_prefix(MESHES[0]), MESHES[1], Secret(SEEDS[3].reveal()))
+    path = sign_route(chain(1), overlay_prefix(MESHES[0]), MESHES[1], Secret(SEEDS[3].reveal()))
     refused("bad-signature", path, 1, 0)

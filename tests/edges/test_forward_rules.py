@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from smeg.edges.system.filter_keeper import accept_rules
+from smeg.edges.system.forward_rules import accept_rules
 from smeg.model.forwarding import Need
 
 ROOT = Path(__file__).parents[2]
@@ -70,13 +70,13 @@ CLOSED = {
 PLAY = """
 import json, subprocess, sys
 from ipaddress import IPv6Network
-from smeg.edges.system.filter_keeper import FilterKeeper
-from smeg.edges.system.commands import found
+from smeg.edges.system.forward_rules import FilterKeeper
+from smeg.edges.system.commands import find_program
 from smeg.model.forwarding import Need
 
 def rules():
     programs = (["nft", "-s", "list", "ruleset"], ["ip6tables-save"], ["ip6tables-legacy-save"])
-    result = [subprocess.run(each, capture_output=True, text=True).stdout for each in programs if found(each[0])]
+    result = [subprocess.run(each, capture_output=True, text=True).stdout for each in programs if find_program(each[0])]
     return [line.partition("[")[0] for each in result for line in each.splitlines() if line[:1] not in "#"]
 
 rules_of, rules_text = json.load(sys.stdin)
@@ -101,7 +101,7 @@ assert FilterKeeper("smeg-home").keep(need, True) == keeper.keep(need, True) and
 keeper.close()
 assert rules() == before, "what was added is removed"
 typed = [hint.split("`")[1] for hint in result["left"]]
-for command in [each for each in typed if found(each.split()[0])]:
+for command in [each for each in typed if find_program(each.split()[0])]:
     subprocess.run(["sh", "-ec", command], check=True)
     assert FilterKeeper("smeg-home").keep(need, False) == [], "the commands for people do it too"
 print(json.dumps(result))
@@ -109,21 +109,21 @@ print(json.dumps(result))
 
 MEANWHILE = """
 import json, subprocess, sys
-from smeg.edges.system import filter_keeper
+from smeg.edges.system import forward_rules
 from smeg.model.forwarding import Need
 
 step, rules = json.load(sys.stdin)
 def load():
     subprocess.run(["nft", "-f", "-"], input="flush ruleset\\n" + rules, text=True, check=True)
 def and_load(*given, **named):
-    setattr(filter_keeper, step, original)
+    setattr(forward_rules, step, original)
     found = original(*given, **named)
     load()
     return found
 load()
-original = getattr(filter_keeper, step)
-setattr(filter_keeper, step, and_load)
-keeper = filter_keeper.FilterKeeper("smeg-home")
+original = getattr(forward_rules, step)
+setattr(forward_rules, step, and_load)
+keeper = forward_rules.FilterKeeper("smeg-home")
 result = [keeper.keep(Need(True, False), True) for _ in range(2)][-1]
 listed = subprocess.run(["nft", "list", "ruleset"], capture_output=True, text=True).stdout
 print(json.dumps({"result": [str(each) for each in result], "rules": listed.count("smegmesh ")}))

@@ -17,14 +17,14 @@ MIN_ID_LENGTH = 4
 _REASONS: Mapping[str, str] = {"leave": "has left", "evict": "was evicted from"}
 
 
-class Gone:
+class FormerMembers:
     __slots__ = ("_former",)
 
     def __init__(self) -> None:
         self._former: dict[NodeKey, tuple[str, str]] = {}
         """The name of each, and what became of it; the latest is last."""
 
-    def see(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
+    def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
         """Remember the members that are gone. `before` has their names. `gone` has the reasons, as in
         `MembersChanged`."""
         for node, why in gone:
