@@ -281,12 +281,15 @@ def _base(found: AdminDocument) -> dict[str, Any]:
 
 
 def _typed(found: NodeEviction, fields: Fields) -> AdminDocument:
-    """Give a document its type, by the fields that later releases have added."""
+    """Give a document its type, by the fields that later releases have added. Only a `Revocation` ends an
+    invitation."""
     base, listed = _base(found), found.staying
     admin, appoints = fields.blob("admin", MAX_DOCUMENT), fields.flag("appoints")
     part, parts = fields.integer("part", 0, MAX_PARTS - 1, 0), fields.integer("parts", 1, MAX_PARTS, 1)
     confirms = fields.integer("confirms", 0, MAX_PARTS, 0)
     if admin:
+        # Removed admins can sign admin changes, too. So these evict nobody, whatever their other fields say.
+        base["subject"] = found.node
         return AdminChange(**base, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
         return Confirmation(**base, members=listed, part=confirms)

@@ -156,7 +156,7 @@ class Replica:
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
         """All evictions of a node that count. A node that uses the key of another kind of document is evicted by that
-        document, because it is for older releases."""
+        document, as it is in older releases."""
         if not self.admin_documents:
             return []
         keys = (key for key in (node, *self._lasting_keys.get(node, ())) if key in self.admin_documents)

@@ -13,7 +13,7 @@ from smeg.documents.admin_documents import root_certificate, seal_admin_change, 
 from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import node_key
 from smeg.documents.records import MAX_ADMITTED
-from smeg.documents.removes import admin_fields, seal_evict
+from smeg.documents.removes import admin_change_key, admin_fields, invite_fields, seal_evict
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
@@ -241,3 +241,21 @@ def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int
         desk.take([ROOT.raw, documents[at].raw])
     assert set(desk.members) == {FOUNDER.key, stays.key}
     assert admins(desk) == keys(FIRST)
+
+
+@pytest.mark.parametrize("appointing", [False, True])
+@pytest.mark.parametrize("removed_first", [False, True])
+def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: bool, removed_first: bool) -> None:
+    """Admin changes are accepted from removed admins, too, because they decide who counts as removed."""
+    signer, invite = node_key(SECOND.admin_seed), FIRST.invite("of0")
+    fields = admin_fields(admin_change_key(signer, signer, appointing), WALL, SECOND.admin)
+    fields |= {"admin": encode(SECOND.admin.raw), "appoints": appointing, "evicted": encode(VICTIM.key)}
+    fields |= invite_fields(invite.document.hash, closed=True)
+    change = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
+    desk = Desk(MESH.id)
+    desk.take([*FOUNDER.documents(), *VICTIM.documents(), *GUESTS[0].documents()])
+    steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
+    for documents in reversed(steps) if removed_first else steps:
+        desk.take(documents)
+    assert change.raw in [each.raw for each in desk.replica.admin_changes.values()], "as on older nodes"
+    assert set(desk.members) == {FOUNDER.key, VICTIM.key, GUESTS[0].key}
