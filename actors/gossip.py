@@ -52,6 +52,8 @@ COUNT_EVERY = 2.0
 MEASURE_EVERY = 1.0
 """seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
 the other actors have to know that before they give up its tunnel. Heartbeats wake this actor often enough."""
+LONGEST_UNSETTLED = 0.05
+"""seconds for which waiting messages may delay what is due."""
 MAX_HOSTS = 1024
 """addresses of other nodes that are remembered for each mesh."""
 BATCHES = 8
@@ -106,7 +108,7 @@ class GossipActor(Actor):
         self._listen_problem = ""
         """The code of the problem that keeps it from listening at the configured address. Empty if there is none."""
         self._unknown_senders = 0
-        self._count_at = self._measure_at = 0.0
+        self._count_at = self._measure_at = self._settled_at = 0.0
         self._deadline: float | None = None
         self._beats = Beats(self._switchboard)
 
@@ -130,6 +132,12 @@ class GossipActor(Actor):
         return [m.GossipReady(transport.port, self._addresses.local)]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        out = self._handle(message, now)
+        # A busy actor's inbox may not be empty for long, and redials and timeouts must not wait for that.
+        is_overdue = self.address.waiting and now >= self._settled_at + LONGEST_UNSETTLED
+        return [*out, *self.settle(now)] if is_overdue else out
+
+    def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Readable() if message.descriptors == {self._beats.descriptor}:
                 return self._beats.read(self.transport, now)
@@ -173,11 +181,11 @@ class GossipActor(Actor):
             case m.Resolved():
                 self.outbox.name_resolved(now)
             case m.Tick():
-                # A busy actor's inbox may not be empty for long, and timeouts must not wait for that.
-                return [*self._read(now), *self.settle(now)]
+                return self._read(now)
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
+        self._settled_at = now
         out, self._deadline = act_until_settled(self._act, now)
         return out
 

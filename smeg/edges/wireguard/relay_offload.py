@@ -122,7 +122,9 @@ def _plan(port: int, flows: Collection[Flow], ip: RouteSocket) -> tuple[frozense
         with suppress(LocalError, ValueError):
             if hop := ip.next_hop(ip_address(host)):
                 link = link_at(hop.index)
-                return (link, hop) if link.name != "lo" and not link.name.startswith(MESH_PREFIX) else None
+                # A name that is not text cannot be written into a rule.
+                is_usable = link.name != "lo" and not link.name.startswith(MESH_PREFIX) and link.name.isprintable()
+                return (link, hop) if is_usable else None
         return None
 
     passed: dict[tuple[str, str], Flow] = {}

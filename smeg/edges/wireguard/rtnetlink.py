@@ -7,12 +7,14 @@ decodes the messages. Its own sockets are not used, because they need an event l
 from __future__ import annotations
 
 import errno
+import os
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, IPv6Interface, IPv6Network, ip_address
 from pathlib import Path
 from socket import AF_INET, AF_INET6, IPPROTO_TCP, NETLINK_ROUTE
 
 from pyroute2.netlink import nlmsg, rtnl
+from pyroute2.netlink.exceptions import NetlinkDecodeError
 from pyroute2.netlink.rtnl.fibmsg import FR_ACT_GOTO, FR_ACT_NOP, FR_ACT_TO_TBL, fibmsg
 from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
@@ -79,8 +81,11 @@ class RouteSocket:
         message.encode()
         encoded = self._netlink.request(kind, flags, bytes(message.data[HEADER_BYTES:]))
         answers = [type(message)(bytes(data)) for data in encoded]
-        for answer in answers:
-            answer.decode()
+        try:
+            for answer in answers:
+                answer.decode()
+        except NetlinkDecodeError as error:
+            raise OSError(errno.EBADMSG, str(error)) from error
         return answers
 
     # Links.
@@ -103,8 +108,9 @@ class RouteSocket:
 
     def _read_link(self, query: nlmsg) -> Link:
         (link,) = self._request(rtnl.RTM_GETLINK, GET, query)
-        kind = link.get(("linkinfo", "kind"), "")
-        return Link(link["index"], link.get("ifname"), kind, link.get("mtu"), up=bool(link["flags"] & IFF_UP))
+        # pyroute2 returns bytes for a name that is not UTF-8.
+        name, kind = os.fsdecode(link.get("ifname")), link.get(("linkinfo", "kind"), "")
+        return Link(link["index"], name, kind, link.get("mtu"), up=bool(link["flags"] & IFF_UP))
 
     def create_link(self, name: str, kind: str) -> Link:
         """The new interface is down. The error code is `no-backend` if the kernel does not know the kind."""
