@@ -110,7 +110,7 @@ class ExitActor(Actor):
         if self._waiting:
             self.emit(self.settle(self.runtime.now()))
         if self._watch is not None:
-            self._offer.close_passages()
+            self._offer.remove_accept_rules()
             self._ipv4.forget_gone()
             remove_unused()
 

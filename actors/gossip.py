@@ -40,9 +40,9 @@ from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.system.resolver import Resolver
 from smeg.errors import LocalError, RemoteError
+from smeg.liveness.line_times import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
-from smeg.membership.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.moved import departed
 from smeg.schedule import Schedule, act_until_settled

@@ -29,21 +29,21 @@ shown until it enters one."""
 
 
 class MeshSupervision:
-    """`publish` sends a new directory to all actors. New actors begin only when they get it. `wall` gives seconds since
-    1970."""
+    """`send_directory` sends a new directory to all actors. New actors begin only when they get it. `wall` gives
+    seconds since 1970."""
 
     def __init__(
         self,
         factory: ActorFactory,
         supervisor: Supervisor,
         meshes: Meshes,
-        publish: Callable[[], Iterable[Message]],
+        send_directory: Callable[[], Iterable[Message]],
         wall: Callable[[], int],
     ) -> None:
         self._factory = factory
         self._supervisor = supervisor
         self._meshes = meshes
-        self._publish = publish
+        self._send_directory = send_directory
         self._wall = wall
 
     # Beginning.
@@ -99,7 +99,7 @@ class MeshSupervision:
         mesh = entry.stored.id
         lost = [*entry.answer(None, entry.interrupted), *entry.interrupt()]
         stopped = self._supervisor.stop(self._slots(mesh), now, lambda at: self._load_at(at + wait, mesh))
-        return [entry.announcement(), *lost, *stopped, *self._publish()]
+        return [entry.announcement(), *lost, *stopped, *self._send_directory()]
 
     def device_failed(self, mesh: str, actor_id: int) -> None:
         """A device actor has failed. If something waits for its end, it now also waits for a new actor that removes the
@@ -138,7 +138,7 @@ class MeshSupervision:
             return []
         entry.stored, entry.origin, entry.phase, entry.store_request = stored, Origin.RESUMED, MeshPhase.RUNNING, None
         self.start(entry)
-        return self._publish()
+        return self._send_directory()
 
     def _awaiting_restart(self, mesh: str) -> MeshEntry | None:
         """The mesh, if its actors still have to be started again."""
@@ -187,7 +187,7 @@ class MeshSupervision:
         entry.store_request = m.ForgetMesh(mesh, entry.ended)
         # `MeshStopped` is repeated here. The actors may have sent other messages after theirs, or failed before they
         # sent it.
-        return [*self._publish(), m.MeshStopped(mesh, entry.problem), entry.store_request]
+        return [*self._send_directory(), m.MeshStopped(mesh, entry.problem), entry.store_request]
 
     def forgotten(self, mesh: str, kept: str) -> Iterable[Message]:
         """The store has deleted the mesh. If this node had keys of an admin, they are still in the folder `kept`."""

@@ -93,7 +93,7 @@ class Node(Actor):
         self._supervisor = Supervisor(runtime, self.address)
         self._meshes = Meshes(runtime)
         self._mesh_supervision = MeshSupervision(
-            self._factory, self._supervisor, self._meshes, self._publish, runtime.wall
+            self._factory, self._supervisor, self._meshes, self._send_directory, runtime.wall
         )
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._meshes, self._restart)
         self._early_requests: list[m.Request] = []
@@ -113,7 +113,7 @@ class Node(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._start_daemon_actor(ActorKind.STORE)
-        return self._publish()
+        return self._send_directory()
 
     def open(self) -> None:
         """Start the daemon. Everything begins when this actor gets its first directory."""
@@ -122,7 +122,7 @@ class Node(Actor):
     def _start_daemon_actor(self, role: ActorKind) -> None:
         self._supervisor.start(self._factory.make_daemon_actor(role))
 
-    def _publish(self) -> Iterable[Message]:
+    def _send_directory(self) -> Iterable[Message]:
         """Send a new directory to all actors. Returns the report for `status`."""
         directory = self._supervisor.directory()
         before, control = self._directory, directory.slots.get((ActorKind.CONTROL, ""))
@@ -206,7 +206,7 @@ class Node(Actor):
             self._mesh_supervision.show_ended(ended, now)
         for role in (ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional()):
             self._start_daemon_actor(role)
-        return self._publish()
+        return self._send_directory()
 
     def _gossip_ready(self, ready: m.GossipReady) -> Iterable[Message]:
         first, self._factory.gossip = self._factory.gossip is None, ready
@@ -243,7 +243,10 @@ class Node(Actor):
             self._mesh_supervision.start(entry)
         self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
         early, self._early_requests = self._early_requests, []
-        return [*self._publish(), *(reply for request in early for reply in self._request(request, self.runtime.now()))]
+        return [
+            *self._send_directory(),
+            *(reply for request in early for reply in self._request(request, self.runtime.now())),
+        ]
 
     # Requests.
 
@@ -305,7 +308,7 @@ class Node(Actor):
 
     def _begin_mesh(self, entry: MeshEntry) -> Iterable[Message]:
         self._mesh_supervision.start(entry)
-        return self._publish()
+        return self._send_directory()
 
     def _forward_to_mesh(self, request: m.Request) -> Iterable[Message]:
         entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
@@ -341,7 +344,7 @@ class Node(Actor):
             # The daemon has never worked, so another attempt would only hide the problem from the user.
             return [*out, *self._shut_down(message.problem, now)]
         self._supervisor.call_at(now + wait, lambda _: self._restart(role))
-        return [*out, *self._publish()]
+        return [*out, *self._send_directory()]
 
     def _restart(self, role: ActorKind) -> Iterable[Message]:
         """An actor of the daemon has ended. Start it again, unless the configuration no longer wants it."""
@@ -352,7 +355,7 @@ class Node(Actor):
             self._supervisor.forget([(role, "")])
         else:
             self._start_daemon_actor(role)
-        return self._publish()
+        return self._send_directory()
 
     # Ending.
 

@@ -241,34 +241,34 @@ NAMES = {
 """Modules from which some names have moved, and the modules where these names are now."""
 
 RENAMED = """
-    Account=SoakState Act=PlannedAct Agreed=ReplicasCompared Asking=Body Became=TranslatedKey Bounds=SoakLimits
-    Card=NodeProfile Cast=ActorEnvironment Choice=RelayChoice ChosenEndpoints=MemberEndpoints Circle=Recipients
-    Company=MemberDirectory Daemon=DaemonFacts Deed=PlannedAct Deeds=SimulatedActions Desk=PathContext
-    Detected=DetectionTimes DeviceHost=HostForwarding Dialling=DirectPaths Dialling=TcpProbe Doubt=Isolation
-    ENOUGH=ENOUGH_CONTACTS Edge=WatchedMember Ended=MembershipEnded FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects
-    Finding=Dialability Gone=FormerMembers HandshakesSeen=PeerStatsRead Happened=EventSpan
-    HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter LEAVE_LINGER=LINGER_AFTER_LEAVE
-    LastResort=TcpFallback Led=MeshSample Letter=PathMessage Line=ConnectionTarget Links=LocalNetworks Links=RouteSocket
-    Longest=PrefixTable MAX_CARD=MAX_PROFILE MAX_PATHS=MAX_ROUTE_BYTES MAX_WAYS=MAX_ROUTE_BYTES
-    MOST_JOINED=MAX_PER_CHANGE MOST_REASONS=MAX_LABEL_VALUES MOST_ROUTES=MAX_PER_CHANGE Measuring=PathMeter
-    MeshKnown=MeshAnnounced MeshPath=AdvertisedRoute Neighbours=MemberDirectory Notary=Verifier Offer=Advertisement
-    Offers=Advertisements OffersChanged=AdvertisementsChanged OwnCarrier=OwnRelay OwnOffers=OwnAnnexes
-    OwnStanding=MembershipAlarms Pair=Detour Papers=Certificates Papers=MeshDocuments Passports=ForeignMembers
-    Player=SimulatedHost Pool=CertificateStore Question=PendingRequest RealDeeds=RealActions RealTraffic=Traffic
-    Reloading=ConfigUpdater Rule=RoutingRule STANDING=ROUTE_ALARMS Seen=DaemonView Settings=CliSettings
-    Shrinking=Shrinker Simulated=InterfaceModel SimulatedTraffic=Traffic Site=HostSample Speaker=MemberAdvertisements
-    Standing=CertifiedNode Standing=HostState StaticsServed=StaticClientsServed Taken=CandidateRoute Taken=IntakeResult
-    Target=InterfacePlanner Told=RunData Truth=GroundTruth Tunnels=ClientRelays Verdicts=MemberStates WINDOW=BATCH_TIME
-    Watch=FailureDetector Way=AdvertisedRoute Way=PacketPath Wish=RoleSetting Words=KeyMessage Wrong=ReportMistake
-    cancelled_at=cancellation_key find_places=find_memberships following=admitted_below found=create_mesh
-    heft=bridge_cost hosted=admitted_by in_order=with_sorted_prefixes is_paper=is_certificate
-    is_predecessors=is_predecessor_file left_paths=inherited_paths links=link_costs may_offer=may_advertise
-    mislead=install offered=advertised offered_prefix=advertised_prefix pack_paths=pack_routes pack_ways=pack_routes
-    papers=certificates paths=derive_paths place=x_of places=ipv6_numbers places=memberships places=ring_positions
-    prove_writable=check_writable proven=verify_admission read_card=read_profile read_offer=read_advertisement
-    said_by=contents_of seal_path=sign_route seal_way=sign_route story=header_comment tie=tie_breaker
-    told_plainly=plain_errors trouble=problem_of tunnels=relays_of unpack_paths=unpack_routes unpack_ways=unpack_routes
-    wanted=desired_state whole=integer_argument
+    ANSWER=ANSWER_TIMEOUT Account=SoakState Act=PlannedAct Asking=Body BROKEN=OUTAGE_ECHOES Became=TranslatedKey
+    Bounds=SoakLimits CHECK=CHECK_INTERVAL Card=NodeProfile Cast=ActorEnvironment Choice=RelayChoice
+    ChosenEndpoints=MemberEndpoints Circle=Recipients Company=MemberDirectory Daemon=DaemonFacts Deed=PlannedAct
+    Deeds=SimulatedActions Desk=PathContext DeviceHost=HostForwarding Dialling=DirectPaths Dialling=TcpProbe
+    Doubt=Isolation ENOUGH=ENOUGH_CONTACTS EVERY=ECHO_INTERVAL Edge=WatchedMember Ended=MembershipEnded
+    FAREWELLS=EXTRA_RECIPIENTS Fate=EvictionEffects Finding=Dialability Gone=FormerMembers Happened=EventSpan
+    HeardOffers=ReceivedAdvertisements Hearing=LocalHealth Judge=MessageFilter KEEP=REMEMBER_SIZE_FOR
+    LAST=ECHOES_AVERAGED LATE=ECHO_TIMEOUT LEAVE_LINGER=LINGER_AFTER_LEAVE LastResort=TcpFallback Led=MeshSample
+    Letter=PathMessage Line=ConnectionTarget Links=LocalNetworks Links=RouteSocket Longest=PrefixTable
+    MAX_CARD=MAX_PROFILE MAX_PATHS=MAX_ROUTE_BYTES MAX_WAYS=MAX_ROUTE_BYTES MOST=MAX_MEASURED MOST_JOINED=MAX_PER_CHANGE
+    MOST_REASONS=MAX_LABEL_VALUES MOST_ROUTES=MAX_PER_CHANGE Measuring=PathMeter MeshPath=AdvertisedRoute
+    Neighbours=MemberDirectory Notary=Verifier Offer=Advertisement Offers=Advertisements OwnCarrier=OwnRelay
+    OwnOffers=OwnAnnexes OwnStanding=MembershipAlarms Pair=Detour Papers=Certificates Papers=MeshDocuments
+    Passports=ForeignMembers Player=SimulatedHost Pool=CertificateStore Question=PendingRequest RAISE=RAISE_INTERVAL
+    RealDeeds=RealActions RealTraffic=Traffic Reloading=ConfigUpdater Rule=RoutingRule STANDING=ROUTE_ALARMS
+    Seen=DaemonView Settings=CliSettings Shrinking=Shrinker Simulated=InterfaceModel SimulatedTraffic=Traffic
+    Site=HostSample Speaker=MemberAdvertisements Standing=CertifiedNode Standing=HostState Taken=CandidateRoute
+    Taken=IntakeResult Target=InterfacePlanner Told=RunData Truth=GroundTruth Tunnels=ClientRelays Verdicts=MemberStates
+    WANTED=OPEN_FILES WINDOW=BATCH_TIME Watch=FailureDetector Way=AdvertisedRoute Way=PacketPath Wish=RoleSetting
+    Words=KeyMessage Wrong=ReportMistake cancelled_at=cancellation_key find_places=find_memberships
+    following=admitted_below found=create_mesh heft=bridge_cost hosted=admitted_by in_order=with_sorted_prefixes
+    is_paper=is_certificate is_predecessors=is_predecessor_file left_paths=inherited_paths links=link_costs
+    may_offer=may_advertise mislead=install offered=advertised offered_prefix=advertised_prefix pack_paths=pack_routes
+    pack_ways=pack_routes papers=certificates paths=derive_paths place=x_of places=ipv6_numbers places=memberships
+    places=ring_positions prove_writable=check_writable proven=verify_admission read_card=read_profile
+    read_offer=read_advertisement said_by=contents_of seal_path=sign_route seal_way=sign_route story=header_comment
+    tie=tie_breaker told_plainly=plain_errors trouble=problem_of tunnels=relays_of unpack_paths=unpack_routes
+    unpack_ways=unpack_routes wanted=desired_state whole=integer_argument
 """
 """Renamed names within modules, `old=new`."""
 

@@ -35,8 +35,6 @@ FINAL_GRACE = 3.0
 """seconds that a check still has at the end, because messages may be in flight."""
 PROGRESS = 10.0
 """seconds between two lines of progress when nothing happens."""
-REPLACED = (a.Pause, a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Flap, a.DiskFull)
-"""Faults that end by themselves. A host has only one of each kind at a time: the last one."""
 Progress = Callable[[float, str], None]
 """Gets the time and a line of text."""
 
@@ -247,7 +245,7 @@ class Director:
 
     def _do(self, act: PlannedAct, event: int) -> None:
         self._quiet_since = self._stage.now
-        if isinstance(act.action, REPLACED):
+        if isinstance(act.action, a.ONE_AT_A_TIME):
             kind, whole = type(act.action), ("",)
             if act.undo:
                 # A fault that began later goes on.

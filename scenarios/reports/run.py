@@ -10,9 +10,6 @@ from scenarios.playing.stage import Limit
 from scenarios.playing.verdicts import Play, PlayedEvent
 from scenarios.script import actions as a
 
-_LASTING = (a.Partition, a.Isolate, a.Pause, a.Loss, a.Delay, a.Duplicate, a.Reorder, a.DiskFull, a.Traffic)
-"""Actions that last until they are undone, unless they have `lasts`."""
-
 
 @dataclass(frozen=True, slots=True)
 class EventSpan:
@@ -41,7 +38,7 @@ class RunData:
     def _event_span(self, event: PlayedEvent) -> EventSpan:
         action = self._actions[event.index]
         ends = a.only_ends(action)
-        if isinstance(action, _LASTING) and not getattr(action, "lasts", 0.0) and not ends:
+        if isinstance(action, a.LASTING) and not getattr(action, "lasts", 0.0) and not ends:
             later = (other for other in self.play.events if other.index > event.index)
             undoing = (other.at for other in later if isinstance(self._actions[other.index], _undone_by(action)))
             until = next(undoing, self.play.seconds)

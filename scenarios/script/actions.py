@@ -2,6 +2,14 @@
 
 Each verb is one class, `PowerOff` for `power-off`. Its docstring is its description in the schema for editors, and its
 fields are the fields of the verb. The value of the first field can be written alone: `kill: leader`.
+
+To add a verb:
+
+1. Add its class here, to `Action`, and to the groups below `Action` that it belongs to.
+2. Carry it out in `simulated/actions.py` and `real/actions.py`, or in `playing/mesh_commands.py` if it is a command to
+   a daemon. If it changes which hosts run or reach each other, tell `playing/truth.py`.
+3. Add its row to `docs/scenarios.md`, a script to `library/`, and an entry to `FAULTS` in `searching/drawn_faults.py`.
+4. Run `python -m tests.scenarios.schema >docs/scenario.schema.json`.
 """
 
 from __future__ import annotations
@@ -274,6 +282,15 @@ WORDS = {kind: word for word, kind in VERBS.items()}
 GONE = (Stop, Kill, PowerOff, Pause)
 BACK = (Start, Resume, Restart)
 """Actions after which hosts are gone, or back."""
+CHANGES_NO_MEMBER = (
+    Loss, Delay, Duplicate, Reorder, Roam, NatRebind, DiskFull, CorruptState, CopyState, Invite, Advertise, Withdraw,
+    Traffic, MakeAdmin, Rules,
+)  # fmt: skip
+"""Actions after which no host is gone, back, new or no longer a member. So `known-by-all` has nothing to check."""
+ONE_AT_A_TIME = (Pause, Loss, Delay, Duplicate, Reorder, Flap, DiskFull)
+"""Faults that can end by themselves. A host has only one of each kind at a time: the last one."""
+LASTING = (Partition, Isolate, Pause, Loss, Delay, Duplicate, Reorder, DiskFull, Traffic)
+"""Actions that last until they are undone, unless they have `lasts`."""
 
 
 def only_ends(action: Action) -> bool:

@@ -14,11 +14,6 @@ from scenarios.script.names import NameKind, references, selectors
 from scenarios.script.selectors import EVERYONE, RESERVED, Rest
 from scenarios.script.values import MOST
 
-CHANGES_NO_MEMBER = (
-    a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Roam, a.NatRebind, a.DiskFull, a.CorruptState, a.CopyState, a.Invite,
-    a.Advertise, a.Withdraw, a.Traffic, a.MakeAdmin, a.Rules,
-)  # fmt: skip
-"""Actions after which no host is gone, back, new or no longer a member. So `known-by-all` has nothing to check."""
 GONE_OR_BACK = "an event after which hosts are gone, back or new"
 SHORTEST = 0.05
 """seconds. The shortest interval at which something may be repeated."""
@@ -170,7 +165,7 @@ class ScriptChecker:
                 checked, changed = self.script.mesh(check.mesh), self.script.mesh(mesh)
                 if checked != changed:
                     report(f"is about {checked}, and {event.name} about {changed}", f"`mesh: {changed}`")
-            case action if isinstance(action, CHANGES_NO_MEMBER):
+            case action if isinstance(action, a.CHANGES_NO_MEMBER):
                 report(f"after {a.WORDS[type(action)]} no host is gone, back or new", GONE_OR_BACK)
 
     # Names.

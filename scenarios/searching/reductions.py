@@ -129,17 +129,11 @@ def _lasting_faults(script: Script) -> Counter[tuple[object, ...]]:
     return Counter(
         (type(fault), getattr(fault, "hosts", EVERYONE), getattr(fault, "jump", 0.0))
         for index, fault in enumerate(actions)
-        if isinstance(fault, _LASTING)
+        if isinstance(fault, (*a.LASTING, a.Clock, a.Withdraw))
         and not getattr(fault, "lasts", 0.0)
         and not a.only_ends(fault)
         and not any(_undoes(later, fault) and _may_share(later, fault) for later in actions[index + 1 :])
     )
-
-
-_LASTING = (
-    a.Isolate, a.Partition, a.Pause, a.Loss, a.Delay, a.Duplicate, a.Reorder, a.Clock, a.DiskFull, a.Withdraw,
-    a.Traffic,
-)  # fmt: skip
 
 
 def _undoes(later: a.Action, fault: a.Action) -> bool:

@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.membership.line_times import LineTimes
+from smeg.liveness.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import RoundTrip
 from smeg.wire import Word, pack

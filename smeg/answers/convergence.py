@@ -14,8 +14,8 @@ from smeg.documents.keys import NodeKey
 
 
 def convergence(view: MeshView, own: NodeKey) -> dict[str, Any]:
-    silent = view.liveness.offline if view.liveness is not None else frozenset()
-    alive = {key for key in view.table if key != own and key not in silent}
+    offline = view.liveness.offline if view.liveness is not None else frozenset()
+    alive = {key for key in view.table if key != own and key not in offline}
     agreed = view.agreed
     watched = (agreed.agreeing | agreed.others) & alive if agreed is not None else frozenset()
     # Digests that were compared with an earlier state of this node prove nothing about the present one.

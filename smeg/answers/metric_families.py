@@ -1,7 +1,9 @@
 """Every metric: its name by the conventions of Prometheus, its meaning, and where its values come from.
 
 A new metric needs one entry in `METRICS`, and its row in `docs/metrics.md`, which `table` prints. If it counts events,
-`metrics.py` also needs a counter. A label has few values, such as a mesh, a role or a reason. It is never a member or
+`metrics.py` also needs a counter, and the Control actor has to get a message for each event (`actors/wiring.py`).
+
+A label has few values, such as a mesh, a role or a reason. It is never a member or
 an address.
 
 Every counter exists from the start, with the value 0. Prometheus takes the first value that it sees as the beginning,

@@ -1,8 +1,12 @@
 """The keys of the configuration file, with their types, defaults, meanings and checks.
 
-To add a key, add a field to `FileConfig`. The reader, `smeg-cli config init`, `smeg-cli reload` and the table in
-`docs/configuration.md` follow from it. For an actor of a mesh, also add a field of the same name to `Settings` in
-`actors/environment.py`, and pass it to the actor in `actors/factory.py`.
+To add a key:
+
+1. Add a field to `FileConfig`, with `restart=True` if only a starting actor reads it. The reader, `smeg-cli config
+   init` and `smeg-cli reload` follow from the field.
+2. For an actor of a mesh, add a field of the same name to `Settings` in `actors/environment.py`, and pass it to the
+   actor in `actors/factory.py`.
+3. Add its row to `docs/configuration.md`, and a wrong value to `WRONG` in `tests/config/test_config.py`.
 
 The keys of the predecessor and of other programs are at the end.
 """

@@ -21,7 +21,7 @@ from smeg.model.members import Members
 def derive_paths(
     own: Member,
     members: Members,
-    dead: AbstractSet[NodeKey],
+    pruned: AbstractSet[NodeKey],
     agreed: Mapping[NodeKey, NodeKey],
     dialled: Iterable[NodeKey],
     silent: AbstractSet[NodeKey] = frozenset(),
@@ -34,9 +34,9 @@ def derive_paths(
     their host is up.
     """
     direct = {key for key, hop in agreed.items() if key == hop and key in members}
-    to = {key: key for key in members.table if key not in dead or key in direct}
+    to = {key: key for key in members.table if key not in pruned or key in direct}
     to.pop(own.key, None)
-    relays = Relays(members, dead, down)
+    relays = Relays(members, pruned, down)
     extra = {key for key in dialled if key in members}
     if own.role is Role.CLIENT:
         own_relays = relays.of(own)
@@ -60,4 +60,4 @@ def derive_paths(
                 relayed[key] = relayed.get(their_relays.relay, their_relays.relay)
     found = Hops(frozenset({*to, *extra}), to, None, relayed)
     decrypted = relays.decrypted_members()
-    return with_older_members(found, decrypted, own, members, dead, agreed, extra) if decrypted else found
+    return with_older_members(found, decrypted, own, members, pruned, agreed, extra) if decrypted else found

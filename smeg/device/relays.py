@@ -49,7 +49,7 @@ class ClientRelays:
 def relays_of(
     client: Member,
     members: Members,
-    dead: AbstractSet[NodeKey],
+    pruned: AbstractSet[NodeKey],
     unable: AbstractSet[NodeKey] | None = None,
     avoided: AbstractSet[NodeKey] | None = None,
 ) -> ClientRelays | None:
@@ -57,13 +57,13 @@ def relays_of(
 
     `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients that name them.
     If both are missing, all living peers relay."""
-    unable = dead if unable is None else unable
+    unable = pruned if unable is None else unable
     rings = members.rings
     favourites = rings.favourites(client.key, unable if avoided is None else avoided)
     if not favourites:
         return None
     via = client.record.via
-    named = [key for key in via if key not in dead and rings.is_peer(key)]
+    named = [key for key in via if key not in pruned and rings.is_peer(key)]
     relay = named[0] if named and named[0] == via[0] and named[0] not in unable else favourites[0]
     spare = next((key for key in favourites if key != relay), None)
     return ClientRelays(relay, spare, frozenset(named) - {relay})
@@ -72,12 +72,14 @@ def relays_of(
 class Relays:
     """The relays in a mesh at one moment, as every node derives them."""
 
-    def __init__(self, members: Members, dead: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()) -> None:
+    def __init__(
+        self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
+    ) -> None:
         """`down`: members whose daemon is down while their host is up. They cannot pass on handshakes, so they relay
         only if there is nobody else."""
         self._members = members
-        self._dead = dead
-        self._unable = dead | down if down and self._leaves_peers(dead | down) else dead
+        self._pruned = pruned
+        self._unable = pruned | down if down and self._leaves_peers(pruned | down) else pruned
         avoided = self._unable | members.decrypting_relays if members.decrypting_relays else self._unable
         self.avoided = avoided if self._leaves_peers(avoided) else self._unable
         """The members that relay for nobody, or only for clients that name them."""
@@ -87,7 +89,7 @@ class Relays:
 
     def of(self, client: Member) -> ClientRelays | None:
         """The tunnels of a client. None while no peer is alive."""
-        return relays_of(client, self._members, self._dead, self._unable, self.avoided)
+        return relays_of(client, self._members, self._pruned, self._unable, self.avoided)
 
     def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay can
@@ -130,7 +132,7 @@ class RelayChoice:
     def update(
         self,
         members: Members,
-        dead: frozenset[NodeKey],
+        pruned: frozenset[NodeKey],
         now: float,
         down: frozenset[NodeKey] = frozenset(),
         silent: frozenset[NodeKey] = frozenset(),
@@ -142,20 +144,20 @@ class RelayChoice:
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
         """
         rings = members.rings
-        best = next(iter(rings.favourites(self._own, Relays(members, dead, down).avoided)), None)
+        best = next(iter(rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
             self._better = self._returns_at = self._tries_at = None
             self._tried = frozenset()
             return
-        if not self.is_alive(members, dead):
+        if not self.is_alive(members, pruned):
             self.relay = best
         if self.relay in silent | unfit:
             self._better = self._returns_at = None
-            answering = self._neighbours(members, dead) - silent
+            answering = self._neighbours(members, pruned) - silent
             better = answering - unfit or (answering if self.relay in silent else frozenset())
             self.relay = min(better, default=self.relay)
         if self.relay in silent:
-            self._try_others(members, dead | down, now, silent)
+            self._try_others(members, pruned | down, now, silent)
             return
         self._tried, self._tries_at = frozenset(), None
         if best == self.relay or best in silent | unfit:
@@ -165,28 +167,28 @@ class RelayChoice:
         elif self._returns_at is not None and now >= self._returns_at:
             self.relay, self._better, self._returns_at = best, None, None
 
-    def _neighbours(self, members: Members, dead: frozenset[NodeKey]) -> frozenset[NodeKey]:
+    def _neighbours(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
         """The peers with which this client has a tunnel."""
         own = members.get(self._own)
-        own_relays = Relays(members, dead).of(own) if own is not None else None
+        own_relays = Relays(members, pruned).of(own) if own is not None else None
         return own_relays.all() if own_relays is not None else frozenset()
 
-    def _try_others(self, members: Members, dead: frozenset[NodeKey], now: float, silent: frozenset[NodeKey]) -> None:
+    def _try_others(self, members: Members, pruned: frozenset[NodeKey], now: float, silent: frozenset[NodeKey]) -> None:
         """No tunnel answers: try some other peers, each for a while."""
         assert self.relay is not None
         if self._tries_at is None:
             self._tries_at = now + TRY_EACH
         elif now >= self._tries_at:
             self._tried |= silent | {self.relay}
-            untried = members.rings.favourites(self._own, dead | self._tried)
+            untried = members.rings.favourites(self._own, pruned | self._tried)
             if untried and len(self._tried) < MOST_TRIED:
                 self.relay, self._tries_at = untried[0], now + TRY_EACH
             else:
                 self._tried, self._tries_at = frozenset(), now + TRY_AGAIN
 
-    def is_alive(self, members: Members, dead: AbstractSet[NodeKey]) -> bool:
+    def is_alive(self, members: Members, pruned: AbstractSet[NodeKey]) -> bool:
         """Whether the relay is a peer and is alive."""
-        return self.relay is not None and self.relay not in dead and members.rings.is_peer(self.relay)
+        return self.relay is not None and self.relay not in pruned and members.rings.is_peer(self.relay)
 
     def via(self, exits: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
         """The peers that the record should name. `exits`: the peers through which the routes lead that the client

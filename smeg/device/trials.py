@@ -31,9 +31,8 @@ STAGGER = 0.5
 """Seconds between the attempts of the two ends, because handshakes that cross undo each other for 5 s."""
 PAUSE, LONGEST_PAUSE = 5.0, 60.0
 """Seconds before all endpoints are tried again, and the upper limit of this time. It doubles each time."""
-SUSPECT_AFTER, SUSPECT_TRUSTED_AFTER = 2.0, 12.0
-"""Seconds without an answer after which a tunnel is suspected, and after which it is suspected even if an earlier
-suspicion was wrong.
+TUNNEL_SUSPECTED_AFTER, TRUSTED_TUNNEL_SUSPECTED_AFTER = 2.0, 12.0
+"""Seconds without an answer after which a tunnel is suspected: usually, and after a suspicion that was wrong.
 
 A peer that receives something and has nothing to send answers with an empty packet after 10 s (KEEPALIVE_TIMEOUT of
 WireGuard). So a tunnel with traffic in one direction is suspected wrongly once, and then only after the longer time.
@@ -205,7 +204,7 @@ class EndpointTrials:
                 retry_at = now + ATTEMPT_TIMEOUT - WAKE_DELAY + STAGGER * higher
                 self.open[key] = Trial(now, retry_at, counts_from=now, has_higher_key=higher)
         for key, since in self._unanswered.items():
-            timeout = SUSPECT_TRUSTED_AFTER if now < self._trusted.get(key, -inf) else SUSPECT_AFTER
+            timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if now < self._trusted.get(key, -inf) else TUNNEL_SUSPECTED_AFTER
             due = since + timeout + self._slack.of(key)
             if key not in self.open and now >= due:
                 self.open[key] = Trial(since, now, counts_from=now, has_higher_key=self._own > key, unconfirmed=True)

@@ -1,7 +1,7 @@
 """The commands about admins and the root key: listing, adding and removing admins, and saving or deleting the root key.
 
-Only the root key can add an admin, or renew an admin's certificate. `smeg-cli root export` takes it from a backup, so
-that it does not pass the control socket. `smeg.membership.admins` decides on every node which changes count.
+Only the root key can add an admin, or renew an admin's certificate. `smeg-cli root export` takes the root key from a
+backup, so that it does not pass the control socket. `smeg.membership.admins` decides on every node which changes count.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ class MemberDirectory:
         self._gone = FormerMembers()
         self.members = Members()
         """Without the nodes in quarantine."""
-        self._silent: frozenset[NodeKey] = frozenset()
+        self._offline: frozenset[NodeKey] = frozenset()
         self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
@@ -62,7 +62,7 @@ class MemberDirectory:
             case m.AnnexesChanged():
                 self.annexes = message.annexes
             case m.LivenessChanged():
-                self._silent, self._pruned = message.offline, message.pruned
+                self._offline, self._pruned = message.offline, message.pruned
 
     def documents(self, kind: type[D]) -> list[D]:
         """The documents of one type that admins have signed."""
@@ -145,7 +145,7 @@ class MemberDirectory:
         """Whether the daemon of a member answers, as far as is known."""
         return node not in self._silent and node not in self._pruned
 
-    def is_dead(self, node: NodeKey) -> bool:
+    def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned
 
     def everybody(self) -> dict[NodeKey, Member]:

@@ -94,7 +94,7 @@ def _former_countersigner(directory: MemberDirectory, id_prefix: str) -> NodeKey
 
 
 def _sign(context: MeshContext, target: Member, effects: EvictionEffects, reason: str) -> list[bytes]:
-    """The admin's certificate, the eviction in the form of release 1, and the same as a `LastingEviction`."""
+    """The admin's certificate, and the eviction twice: for release 1, and as a `LastingEviction`."""
     admin, seed = context.authority.admin()
     if len(effects.kept) > MAX_ADMITTED:
         message = f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}"

@@ -71,7 +71,7 @@ class OwnRole:
         publishing, reachability = self._publishing, self._reachability
         may_be_peer = publishing.writer.certified.role is Role.PEER
         if not self._resumed:
-            self._resumed, reachability.dialability = True, Dialability(publishing.settings.found)
+            self._resumed, reachability.dialability = True, Dialability(publishing.settings.unreachable_by)
             reachability.address = publishing.settings.translated
         is_automatic = self._can_be_tested and publishing.settings.role == RoleSetting.AUTO
         # A node with devices stays a peer. They can connect only to this node, and may be on its own network.

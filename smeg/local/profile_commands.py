@@ -48,7 +48,7 @@ def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
         if member.key == directory.own or alias not in (member.record.profile.alias, name):
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
-        node, dead = node_id(member.key)[:12], directory.is_dead(member.key)
+        node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)
         message = f"{alias} is the {kind} of {name}, {node}{', which is dead' if dead else ''}"
         hint = "choose another alias"
         if dead or name == own_name:

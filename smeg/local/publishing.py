@@ -93,7 +93,7 @@ class Publishing:
         """Continue from what is on disk. `random` is given if there must have been a record, even if none is found."""
         if known.record is not None and known.record.client not in (CHOSEN, METERED):
             # The result from before this start holds until a new test contradicts it.
-            self.settings = replace(self.settings, found=known.record.client)
+            self.settings = replace(self.settings, unreachable_by=known.record.client)
         if known.record is not None:
             self.settings = replace(self.settings, translated=self.settings.nat_address_in(known.record))
         writer = self._new_writer(known.certified)
@@ -170,8 +170,8 @@ class Publishing:
         """Set the result of the reachability tests. `reason` has the protocols by which others cannot dial this node,
         and is empty if they can. `translated` is the address at which a NAT forwards packets to this node, if there is
         one."""
-        if (reason, translated) != (self.settings.found, self.settings.translated):
-            self.settings = replace(self.settings, found=reason, translated=translated)
+        if (reason, translated) != (self.settings.unreachable_by, self.settings.translated):
+            self.settings = replace(self.settings, unreachable_by=reason, translated=translated)
             self._apply_settings()
 
     def _apply_settings(self) -> None:

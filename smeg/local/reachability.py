@@ -45,17 +45,20 @@ ASKABLE_SINCE = 2
 """The version of gossip from which on a member can be asked."""
 
 ROUNDS_TO_CHANGE = 2
-"""rounds with the same result that are needed for a change."""
+"""rounds with the same result that are needed for a change. With `CONFIRM_AFTER`, it decides how soon a role
+changes."""
 CONFIRM_AFTER = 1.0
 """seconds from a round that contradicts the current result to the next round."""
 RETRIES, RETRY_AFTER = 4, 5.0
 """How often an inconclusive round is repeated while a change is likely, and after how many seconds."""
+FIRST_INTERVAL = 30.0
+"""seconds between two rounds after a start or a move."""
 LONGEST_INTERVAL = 900.0
 """The longest time between two rounds while nothing changes, in seconds."""
 INTERVAL_GROWTH = 4
 """The factor by which this time grows after each round, up to `LONGEST_INTERVAL`."""
 HOLD, LONGEST_HOLD = 30.0, 3600.0
-"""seconds for which a change stands at least. The time doubles with each change, up to the longest."""
+"""seconds from one change until the next is allowed. The time doubles with each change, up to the longest."""
 HOLD_RESET_AFTER = 4 * LONGEST_HOLD
 """seconds without a change after which the next one counts as the first."""
 
@@ -93,20 +96,20 @@ class Dialability:
         self._backoff = Backoff(None, HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
         self._hold = 0.0
         """seconds for which the last change stands."""
-        self._interval = HOLD
+        self._interval = FIRST_INTERVAL
         """seconds until the next round if nothing changes."""
 
     def moved(self) -> None:
         """This host has moved, so the earlier result says little. The next change does not have to wait."""
         self._changed_at -= self._hold
-        self._interval, self._contradictions, self._retries_left = HOLD, 0, RETRIES
+        self._interval, self._contradictions, self._retries_left = FIRST_INTERVAL, 0, RETRIES
 
-    def judge(self, found: str | None, now: float) -> float:
+    def judge(self, unreachable_by: str | None, now: float) -> float:
         """Count the `outcome` of a round. Returns the seconds until the next one."""
-        if found is None and self._retries_left:
+        if unreachable_by is None and self._retries_left:
             self._retries_left -= 1
             return RETRY_AFTER
-        if found is None or bool(found) == bool(self.reason):
+        if unreachable_by is None or bool(unreachable_by) == bool(self.reason):
             self._contradictions = self._retries_left = 0
             interval, self._interval = self._interval, min(INTERVAL_GROWTH * self._interval, LONGEST_INTERVAL)
             return interval
@@ -115,7 +118,7 @@ class Dialability:
         if self._contradictions < ROUNDS_TO_CHANGE or now < held_until:
             return max(CONFIRM_AFTER, held_until - now)
         self._hold = self._interval = self._backoff.failed(now)
-        self.reason, self._changed_at = found, now
+        self.reason, self._changed_at = unreachable_by, now
         self._contradictions = self._retries_left = 0
         return self._hold
 
@@ -129,7 +132,7 @@ class Reachability:
         self._random = random
         self._entropy = entropy
         self._members = Members()
-        self._dead: frozenset[NodeKey] = frozenset()
+        self._pruned: frozenset[NodeKey] = frozenset()
         self.dialability = Dialability()
         self.active = False
         self._round = 0
@@ -178,7 +181,7 @@ class Reachability:
             case m.MembersChanged():
                 self._members = message.members
             case m.LivenessChanged():
-                self._dead = message.pruned
+                self._pruned = message.pruned
         has_peer = next(self._askable_peers(), None) is not None
         if has_peer and self._next_round_at is None:
             self._next_round_at = max(now + FIRST_ROUND_AFTER, self._addresses_known_at)
@@ -251,7 +254,7 @@ class Reachability:
                 self._answers[message.sender] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
 
     def _is_living_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self._dead and self._members.rings.is_peer(key)
+        return key != self._own and key not in self._pruned and self._members.rings.is_peer(key)
 
     def _askable_peers(self) -> Iterator[NodeKey]:
         """The living peers other than this node that can be asked."""
@@ -262,7 +265,7 @@ class Reachability:
         return (
             key
             for key in members
-            if key != self._own and key not in self._dead and table[key].record.protocol >= ASKABLE_SINCE
+            if key != self._own and key not in self._pruned and table[key].record.protocol >= ASKABLE_SINCE
         )
 
     def _begin_round(self, now: float) -> list[Message]:
@@ -337,7 +340,7 @@ class Reachability:
                     **({} if ping_answered is None else {"ping": ping_answered}),
                 }
             )
-        others = [key for key in self._members.rings.peers if key != self._own and key not in self._dead]
+        others = [key for key in self._members.rings.peers if key != self._own and key not in self._pruned]
         old = sorted(table[key].record.name for key in others if table[key].record.protocol < ASKABLE_SINCE)
         silent = sorted(table[key].record.name for key in self._unanswered if key in table)
         answer = {"tests": sorted(tests, key=lambda each: str(each["member"])), "silent": silent, "too_old": old}

@@ -21,8 +21,8 @@ class OwnRelay:
     def __init__(self, own: NodeKey) -> None:
         self._own = own
         self._members = Members()
-        self._dead: frozenset[NodeKey] = frozenset()
-        self._down_or_unheard: frozenset[NodeKey] = frozenset()
+        self._pruned: frozenset[NodeKey] = frozenset()
+        self._down_or_timed_out: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._silent: frozenset[NodeKey] = frozenset()
         self._unfit: frozenset[NodeKey] = frozenset()
@@ -40,7 +40,7 @@ class OwnRelay:
             case m.MembersChanged():
                 self._members = message.members
             case m.LivenessChanged():
-                self._dead, self._down_or_unheard = message.pruned, message.down | message.timed_out_peers
+                self._pruned, self._down_or_timed_out = message.pruned, message.down | message.timed_out_peers
             case m.RoutesChanged():
                 self._exits = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
@@ -56,9 +56,11 @@ class OwnRelay:
         named = own.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(named), None))
-        self._choice.update(self._members, self._dead, schedule.now, self._down_or_unheard, self._silent, self._unfit)
+        self._choice.update(
+            self._members, self._pruned, schedule.now, self._down_or_timed_out, self._silent, self._unfit
+        )
         schedule.wake_at(self._choice.next_deadline())
         known = self._exits is not None and self._agreed is not None
-        agreed = self._agreed if Relays(self._members, self._dead).decrypted_members() else None
+        agreed = self._agreed if Relays(self._members, self._pruned).decrypted_members() else None
         direct = {*(self._exits or ()), *(agreed or ()), *(() if known else named[1:])}
         own.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))

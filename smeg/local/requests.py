@@ -34,7 +34,7 @@ from smeg.model.static_clients import COMMANDS as STATIC_COMMANDS
 Handler = Callable[[m.Request, float], list[Message]]
 """Takes a request and the time, and returns the messages to send."""
 
-SIGNING: Mapping[str, Callable[[MeshContext, Arguments], Signed]] = {
+SIMPLE_COMMANDS: Mapping[str, Callable[[MeshContext, Arguments], Signed]] = {
     "invite": invitations.invite,
     "list-tokens": invitations.list_tokens,
     "cancel-token": invitations.cancel_token,
@@ -59,12 +59,12 @@ def command_handlers(
     rules: mesh_rules.MeshRules,
     static_clients: StaticClientHost,
 ) -> Mapping[str, Handler]:
-    def sign_and_publish(request: m.Request, now: float) -> list[Message]:
-        documents, answer = SIGNING[request.command](context, request.arguments)
+    def run_simple_command(request: m.Request, now: float) -> list[Message]:
+        documents, answer = SIMPLE_COMMANDS[request.command](context, request.arguments)
         return context.saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
 
     return {
-        **dict.fromkeys(SIGNING, sign_and_publish),
+        **dict.fromkeys(SIMPLE_COMMANDS, run_simple_command),
         "evict": partial(evicting.evict, context),
         "grant": partial(granting.grant, context, renewing),
         "join-mesh": partial(joining.join_again, context, alarms, contacts),

@@ -54,7 +54,7 @@ class MeshSettings:
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
     opened: tuple[Endpoint, Endpoint] | None = None
     """The endpoints at which a router forwards packets to this host, for gossip and for WireGuard."""
-    found: str = ""
+    unreachable_by: str = ""
     """Why others cannot dial this node. Empty if they can, or if nobody has tried."""
     translated: str = ""
     """The address at which others reach this node although the host does not have it: a NAT forwards its ports."""
@@ -100,7 +100,7 @@ class MeshSettings:
             case RoleSetting.METERED:
                 return METERED
             case RoleSetting.AUTO:
-                return self.found
+                return self.unreachable_by
             case RoleSetting.PEER:
                 return ""
 

@@ -88,7 +88,7 @@ class Membership:
         self._rumours = Rumours(ledger)
         self._rounds = RepairRounds(own, ledger, random, repair_interval)
         self._members = Members()
-        self._silent: frozenset[NodeKey] = frozenset()
+        self._offline: frozenset[NodeKey] = frozenset()
         """Members from which no gossip is expected: they are pruned, or their daemons are down."""
         self._learned: list[bytes] = []
         self._obsolete: list[bytes] = []
@@ -137,7 +137,7 @@ class Membership:
             case m.Countersign(_, credential):
                 self._admission.credential = credential
             case m.LivenessChanged():
-                self._silent, self._rounds.changed_at = message.offline, now
+                self._offline, self._rounds.changed_at = message.offline, now
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.ids(history.entries(self.ledger)))]
             case m.Request():
@@ -320,14 +320,14 @@ class Membership:
         return [m.Spread(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in news.payloads()] if to else []
 
     def _neighbours(self) -> list[NodeKey]:
-        return self._members.rings.neighbours(self._own, self._silent)
+        return self._members.rings.neighbours(self._own, self._offline)
 
     def _begin_repair(self, now: float) -> list[Message]:
         """Begin the next repair. Its timer also serves to check the date, and the certificates that end by it."""
         self._roster.expire(self._wall())
         date, self._date = self._date, self._wall() // DAY
         out: list[Message] = [m.DateChanged(self._mesh)] if self._date != date else []
-        return out + self._rounds.begin_round(self._members, self._silent, self._wall(), now)
+        return out + self._rounds.begin_round(self._members, self._offline, self._wall(), now)
 
     def _send(self, to: NodeKey, *payloads: bytes) -> list[Message]:
         return [m.SendMember(self._mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads]

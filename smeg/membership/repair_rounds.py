@@ -44,12 +44,12 @@ class RepairRounds:
     def start(self, now: float) -> None:
         self.due_at = now + self._random.uniform(0.05, 0.5) * min(1.0, self._interval)
 
-    def begin_round(self, members: Members, silent: frozenset[NodeKey], wall: int, now: float) -> list[Message]:
-        """The messages that open a repair. `silent` are the members that are thought dead, or whose daemons are
+    def begin_round(self, members: Members, offline: frozenset[NodeKey], wall: int, now: float) -> list[Message]:
+        """The messages that open a repair. `offline` are the members that are thought dead, or whose daemons are
         down."""
         interval = self._interval * (METERED_FACTOR if self._own in members.metered else 1)
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
-        partner = self._choose_partner(members, silent, now)
+        partner = self._choose_partner(members, offline, now)
         if partner is None:
             return []
         ledger = self._ledger
@@ -58,7 +58,7 @@ class RepairRounds:
         if other is not None and other.record.protocol > 1:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
-        if own is not None and (self._random.random() < PRUNED_SHARE or partner in silent):
+        if own is not None and (self._random.random() < PRUNED_SHARE or partner in offline):
             # The partner may have lost its database, or may never have got this node's record. So this node introduces
             # itself. A member that is thought dead may have lost all others, and nobody else would contact it.
             certificates = ledger.chain.ancestry([own.record.credential])
@@ -66,14 +66,14 @@ class RepairRounds:
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
         return out
 
-    def _choose_partner(self, members: Members, silent: frozenset[NodeKey], now: float) -> NodeKey | None:
+    def _choose_partner(self, members: Members, offline: frozenset[NodeKey], now: float) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
-        candidates = [key for key in members.rings.neighbours(self._own, silent) if key not in members.metered]
-        silent_peers = [key for key in sorted(silent) if self._is_peer(key)]
-        share = min(PRUNED_SHARE, PRUNED_TRIED * len(silent_peers) / max(1, len(members) - len(silent)))
-        if silent_peers and (not candidates or self._random.random() < share):
-            candidates = silent_peers
-        is_idle = not silent and now > self.changed_at + IDLE_FACTOR * self._interval
+        candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
+        offline_peers = [key for key in sorted(offline) if self._is_peer(key)]
+        share = min(PRUNED_SHARE, PRUNED_TRIED * len(offline_peers) / max(1, len(members) - len(offline)))
+        if offline_peers and (not candidates or self._random.random() < share):
+            candidates = offline_peers
+        is_idle = not offline and now > self.changed_at + IDLE_FACTOR * self._interval
         if not candidates or (is_idle and self._random.random() * IDLE_FACTOR >= 1):
             return None
         return self._random.choice(candidates)

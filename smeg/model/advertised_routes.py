@@ -126,14 +126,14 @@ def pack_routes(routes: Iterable[AdvertisedRoute]) -> bytes:
 def unpack_routes(raw: bytes) -> tuple[AdvertisedRoute, ...]:
     """Inverse of `pack_routes`. Checks only the form and the limits. Raises `RemoteError`."""
     if not 0 < len(raw) <= MAX_ROUTE_BYTES:
-        raise RemoteError("malformed", f"the paths have {len(raw)} bytes, and the limit is {MAX_ROUTE_BYTES}")
+        raise RemoteError("malformed", f"the routes have {len(raw)} bytes, and the limit is {MAX_ROUTE_BYTES}")
     chains: list[tuple[Hop, ...]] = [()]
     before: set[int] = set()
     at = 0
     while at < len(raw):
         number = raw[at]
         if number >= len(chains) or len(chains[number]) == MAX_HOPS:
-            raise RemoteError("malformed", f"the path has a gap, or more than {MAX_HOPS} hops")
+            raise RemoteError("malformed", f"the route has a gap, or more than {MAX_HOPS} hops")
         before.add(number)
         hop, at = _unpack_hop(raw, at + 1)
         chains.append((*chains[number], hop))
@@ -175,13 +175,13 @@ def check_signed(advertisement: Advertisement, into: str, by: NodeKey) -> None:
     covered = 0
     for route in advertisement.routes:
         if route.hops[-1].node != by:
-            raise RemoteError("forged-way", "the path is offered by another node")
+            raise RemoteError("forged-way", "the route is advertised by another node")
         if (
             len(route.hops) != advertisement.length
             or route.mask & covered
             or bool(route.hops[0].mesh) != advertisement.overlay
         ):
-            raise RemoteError("forged-way", "the paths of the offer differ in length or kind, or share a part")
+            raise RemoteError("forged-way", "the routes of the advertisement differ in length or kind, or share a part")
         covered |= route.mask
         _check_hops(route, advertisement.prefix, into)
 
@@ -224,9 +224,9 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
     first, entered = route.hops[0], _entered(route, into)
     crossed = [hop.mesh for hop in route.hops if hop.mesh] + [into]
     if len(set(crossed)) < len(crossed) or "" in entered:
-        raise RemoteError("looping-way", "the path crosses a mesh twice")
+        raise RemoteError("looping-way", "the route crosses a mesh twice")
     if first.mesh and prefix != overlay_prefix(first.mesh):
-        raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its path ends")
+        raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its route ends")
     before, mask = b"", WHOLE
     for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:

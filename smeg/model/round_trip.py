@@ -19,7 +19,7 @@ class RoundTrip:
     variation: float = 0.0
 
     @property
-    def answer(self) -> float:
+    def answer_time(self) -> float:
         """seconds within which an answer comes, if nothing is lost."""
         return self.smoothed + 2 * self.variation
 

@@ -1,5 +1,9 @@
-"""Members on slow lines have more time for an answer: in addition, as long as gossip takes on their line
-(`LinesMeasured`)."""
+"""Slack is the time by which the limits for a member on a slow line grow: about its round-trip time.
+
+`actors/gossip.py` measures the lines, and `smeg/liveness/line_times.py` reports the slow ones (`LinesMeasured`). With
+slack, `smeg/liveness/probes.py` waits longer before it suspects a member, and `smeg/device/trials.py` before it
+restarts a tunnel.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +28,9 @@ class Slack(Generic[Key]):
 
     def of(self, key: Key) -> float:
         """seconds of additional time for the member with this key."""
-        return self._slow.get(key, self._least).answer
+        return self._slow.get(key, self._least).answer_time
 
     @property
     def least(self) -> float:
         """seconds of additional time if any member may answer."""
-        return self._least.answer
+        return self._least.answer_time

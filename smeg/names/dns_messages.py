@@ -128,11 +128,11 @@ class Responder:
         if not found.exists:
             response.set_rcode(dns.rcode.NXDOMAIN)
         owner = question.name
-        if found.alias_of is not None:
-            response.answer = [_rrset(owner, RdataType.CNAME, [Target(found.alias_of)])]
+        if found.cname is not None:
+            response.answer = [_rrset(owner, RdataType.CNAME, [Target(found.cname)])]
             if kind in (RdataType.CNAME, RdataType.ANY):
                 return
-            name, owner = found.alias_of, _name(found.alias_of)
+            name, owner = found.cname, _name(found.cname)
             found = self._zone.find(name) or found
         answers = self._answers(owner, found, kind, name)
         response.answer += answers

@@ -85,7 +85,7 @@ class Found:
     """By type, such as `AAAA`."""
     additional: Mapping[Name, IPv6Address] = field(default_factory=dict)
     """The addresses of the names to which these records point."""
-    alias_of: Name | None = None
+    cname: Name | None = None
     """The name whose records to use instead."""
 
 
@@ -190,7 +190,7 @@ class Zone:
     def find(self, name: Name) -> Found | None:
         """The records of a name; None if the name is in no zone of this server."""
         if name[-len(self.apex) :] == self.apex:
-            return self._forward(name[: -len(self.apex)])
+            return self._find_by_name(name[: -len(self.apex)])
         if name[-2:] == _REVERSE:
             return self._reverse(name[:-2])
         return None
@@ -245,7 +245,7 @@ class Zone:
 
     # Forward look-ups.
 
-    def _forward(self, name: Name) -> Found:
+    def _find_by_name(self, name: Name) -> Found:
         match name:
             case ():
                 return Found(self.apex, records={"NS": (Target(self.server),)})
@@ -265,7 +265,7 @@ class Zone:
         if label in self._short:
             for mesh in self._started.values():
                 if mesh.index.has_label(label):
-                    return Found(self.apex, alias_of=(label, self._label(mesh), *self.apex))
+                    return Found(self.apex, cname=(label, self._label(mesh), *self.apex))
         return Found(self.apex, exists=False)
 
     def _in_mesh(self, mesh: _Mesh, name: Name) -> Found:

@@ -31,7 +31,7 @@ class PathContext:
         """How much longer than on a fast line the answers of members take."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
-        """Members from which no gossip is expected, including the dead ones."""
+        """Members from which no gossip is expected, including the pruned ones."""
         self._down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
         self.silent: Mapping[NodeKey, m.Silence] = {}

@@ -20,7 +20,7 @@ from smeg.paths.member_backoffs import MemberBackoffs
 from smeg.paths.path_messages import Kind, PathMessage, candidate_endpoints
 from smeg.schedule import Schedule
 
-KEEP_WHILE_DEAD = 10.0
+KEEP_WHILE_PRUNED = 10.0
 """Seconds for which a tunnel in use is kept although its other end is thought dead. After a partition, live members are
 reported dead until they have heard the report and refuted it."""
 AGREEMENT_TIMEOUT = 5.0
@@ -53,13 +53,13 @@ class DirectPath:
     """When the tunnel is given up, unless it has shaken hands or the other end has confirmed that it still has it."""
     confirm_at: float | None = None
     """When to ask again whether the other end still has the tunnel. None if that is known."""
-    dead_since: float | None = None
+    pruned_since: float | None = None
     """Since when the other end has been thought dead."""
 
     def ends_at(self) -> float:
         """When the tunnel ends if nothing more happens."""
-        if self.dead_since is not None:
-            return self.dead_since + KEEP_WHILE_DEAD
+        if self.pruned_since is not None:
+            return self.pruned_since + KEEP_WHILE_PRUNED
         return self.used_at + IDLE_TIMEOUT if self.in_use and self.confirm_at is None else self.fails_at
 
 
@@ -130,9 +130,9 @@ class DirectPaths:
         context, now, out = self._context, schedule.now, list[Message]()
         for key, path in list(self._paths.items()):
             if key not in context.pruned:
-                path.dead_since = None
-            elif path.dead_since is None:
-                path.dead_since = now
+                path.pruned_since = None
+            elif path.pruned_since is None:
+                path.pruned_since = now
             expired = schedule.is_due(path.ends_at())
             fails = key in context.silent or key in context.small_packets_only if path.in_use else expired
             if key not in context.members or (key in context.pruned and (not path.in_use or expired)):

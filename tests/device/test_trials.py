@@ -9,7 +9,14 @@ from math import inf
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.trials import ATTEMPT_TIMEOUT, FIRST_TIMEOUT, LONGEST_PAUSE, SUSPECT_AFTER, WAKE_DELAY, EndpointTrials
+from smeg.device.trials import (
+    ATTEMPT_TIMEOUT,
+    FIRST_TIMEOUT,
+    LONGEST_PAUSE,
+    TUNNEL_SUSPECTED_AFTER,
+    WAKE_DELAY,
+    EndpointTrials,
+)
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
 from smeg.model.round_trip import UNKNOWN, RoundTrip
@@ -89,7 +96,7 @@ def test_a_tunnel_that_falls_silent_is_tried_elsewhere_and_traffic_in_one_direct
     tunnel.run(60.0, sends=True)
     tunnel.answering = {PLACES[2]}
     tunnel.shaken_at = None
-    tunnel.run(5.0 + SUSPECT_AFTER + 4 * ATTEMPT_TIMEOUT, sends=True)
+    tunnel.run(5.0 + TUNNEL_SUSPECTED_AFTER + 4 * ATTEMPT_TIMEOUT, sends=True)
     assert tunnel.made[-1][1] == PLACES[2]
     tunnel.run(300.0)
     before = len(tunnel.made)
@@ -103,7 +110,7 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
     for _ in range(2):
         tunnel.run(60.0, sends=True)
         before, tunnel.answering, tunnel.shaken_at = len(tunnel.made), set(), None
-        tunnel.run(5.0 + SUSPECT_AFTER, sends=True)
+        tunnel.run(5.0 + TUNNEL_SUSPECTED_AFTER, sends=True)
         assert len(tunnel.made) > before
         tunnel.answering = {PLACES[0]}
 

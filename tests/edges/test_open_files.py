@@ -4,7 +4,7 @@ import resource
 
 import pytest
 
-from smeg.edges.system.own_process import WANTED, raise_open_files
+from smeg.edges.system.own_process import OPEN_FILES, raise_open_files
 
 
 @pytest.fixture
@@ -19,5 +19,5 @@ def test_the_limit_is_raised_as_far_as_the_system_permits_and_never_lowered(hard
     allowed = raise_open_files()
 
     assert allowed == resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    assert allowed == (WANTED if hard == resource.RLIM_INFINITY else min(WANTED, hard)) > 1024
+    assert allowed == (OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)) > 1024
     assert raise_open_files() == allowed

@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
-from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_DEAD
+from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
 from tests.builders import WALL, Desk, MadeMesh, grant
 
 MESH = MadeMesh("home")
@@ -166,13 +166,13 @@ def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
     mesh = Mesh()
     mesh.talk(3.0)
     mesh.tell(ONE, m.LivenessChanged(MESH.id, 1, 0, None, frozenset({TWO})))
-    mesh.rest(KEEP_WHILE_DEAD / 2)
+    mesh.rest(KEEP_WHILE_PRUNED / 2)
     assert mesh.hops() == (TWO, ONE)
     mesh.tell(ONE, m.LivenessChanged(MESH.id, 2, 0, None, frozenset()))
-    mesh.rest(2 * KEEP_WHILE_DEAD)
+    mesh.rest(2 * KEEP_WHILE_PRUNED)
     assert mesh.hops() == (TWO, ONE)
     mesh.lose(TWO)
-    mesh.rest(KEEP_WHILE_DEAD + 1.0)
+    mesh.rest(KEEP_WHILE_PRUNED + 1.0)
     assert mesh.reports[ONE].hops == {}
 
 

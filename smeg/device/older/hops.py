@@ -22,33 +22,33 @@ from smeg.model.members import Members
 
 def with_older_members(
     found: Hops,
-    read: AbstractSet[NodeKey],
+    decrypted: AbstractSet[NodeKey],
     own: Member,
     members: Members,
-    dead: AbstractSet[NodeKey],
+    pruned: AbstractSet[NodeKey],
     agreed: Mapping[NodeKey, NodeKey],
     dialled: Iterable[NodeKey],
 ) -> Hops:
-    """Adds the paths to the members whose packets have to be `read` by relays. `found` has those to all others."""
-    old = older_hops(own, members, dead, agreed, dialled)
-    if own.key in read:
+    """Adds the paths to the members whose packets have to be `decrypted` by relays. `found` has those to all others."""
+    old = older_hops(own, members, pruned, agreed, dialled)
+    if own.key in decrypted:
         return old
-    to = {key: hop for key, hop in found.to.items() if key not in read}
-    for key in read - dead:
+    to = {key: hop for key, hop in found.to.items() if key not in decrypted}
+    for key in decrypted - pruned:
         hop = old.via(key)
         if hop is not None and hop != key and not members.rings.is_peer(key):
-            last = _last_relay(own, members[key], members, dead)
-            hop = last if last not in read else old.via(last)
+            last = _last_relay(own, members[key], members, pruned)
+            hop = last if last not in decrypted else old.via(last)
         if hop is not None:
             to[key] = hop
-    relayed = {key: relay for key, relay in found.relayed.items() if key not in read}
+    relayed = {key: relay for key, relay in found.relayed.items() if key not in decrypted}
     return Hops(found.neighbours - read | old.neighbours, to, None, relayed)
 
 
 def older_hops(
     own: Member,
     members: Members,
-    dead: AbstractSet[NodeKey],
+    pruned: AbstractSet[NodeKey],
     agreed: Mapping[NodeKey, NodeKey],
     dialled: Iterable[NodeKey] = (),
 ) -> Hops:
@@ -56,9 +56,9 @@ def older_hops(
     between them, the tunnel is also used for what this peer relays, because the client's record will soon name the
     peer."""
     if own.role is Role.CLIENT:
-        found = _of_client(own, members, dead, direct_peers(agreed, members))
+        found = _of_client(own, members, pruned, direct_peers(agreed, members))
     else:
-        found = _of_peer(own.key, members, dead)
+        found = _of_peer(own.key, members, pruned)
     extra = {key for key in dialled if key in members}
     neighbours = frozenset(found.neighbours | extra)
     others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in found.to or key == hop)}
@@ -67,22 +67,22 @@ def older_hops(
     return Hops(neighbours, {**found.to, **behind, **others}, found.default)
 
 
-def _of_peer(own: NodeKey, members: Members, dead: AbstractSet[NodeKey]) -> Hops:
-    to = {key: key for key in members.rings.peers if key != own and key not in dead}
+def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
+    to = {key: key for key in members.rings.peers if key != own and key not in pruned}
     neighbours = set(to)
     for key in members.rings.clients:
-        found = relays_of(members[key], members, dead)
+        found = relays_of(members[key], members, pruned)
         if found is None:
             continue
-        if key not in dead:
+        if key not in pruned:
             to[key] = key if found.carries_packets_of(own) else found.relay
         if found.carries_packets_of(own) or own == found.spare:
             neighbours.add(key)
     return Hops(neighbours, to)
 
 
-def _of_client(own: Member, members: Members, dead: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
-    own_relays = relays_of(own, members, dead)
+def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agreed: frozenset[NodeKey]) -> Hops:
+    own_relays = relays_of(own, members, pruned)
     if own_relays is None:
         return Hops(frozenset(), {})
     own_relays = replace(own_relays, direct=own_relays.direct | agreed - {own_relays.relay})
@@ -90,7 +90,7 @@ def _of_client(own: Member, members: Members, dead: AbstractSet[NodeKey], agreed
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
     others = members.rings.clients if own_relays.direct else ()
     for key in others:
-        their_relays = relays_of(members[key], members, dead) if key != own.key and key not in dead else None
+        their_relays = relays_of(members[key], members, pruned) if key != own.key and key not in pruned else None
         between = _between(own_relays, their_relays) if their_relays is not None else None
         if between not in (None, own_relays.relay):
             to[key] = between
@@ -108,9 +108,9 @@ def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | 
     return min(whole, default=None)
 
 
-def _last_relay(own: Member, client: Member, members: Members, dead: AbstractSet[NodeKey]) -> NodeKey:
+def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractSet[NodeKey]) -> NodeKey:
     """The relay that has a tunnel with this client, on the way from this node."""
-    their_relays, own_relays = (relays_of(each, members, dead) for each in (client, own))
+    their_relays, own_relays = (relays_of(each, members, pruned) for each in (client, own))
     assert their_relays is not None, "a relay leads to it"
     between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
     return between or their_relays.relay

@@ -121,7 +121,7 @@ def _drain(ended: subprocess.Popen[bytes]) -> None:
             cwd="/",
             start_new_session=True,
         )
-        threading.Thread(target=reader.wait, name="hook output", daemon=True).start()
+        threading.Thread(target=reader.wait, name="command output", daemon=True).start()
 
 
 def _kill(running: subprocess.Popen[bytes]) -> None:

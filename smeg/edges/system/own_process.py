@@ -9,7 +9,7 @@ from pathlib import Path
 
 from smeg.answers.metrics import Process
 
-WANTED = 65536
+OPEN_FILES = 65536
 """Enough for all connections that gossip allows, and for as many again that may arrive before the first are closed."""
 
 
@@ -24,12 +24,12 @@ def own_process() -> Process:
 
 
 def raise_open_files() -> int:
-    """Raise the limit to `WANTED`, or as far as the system permits. Returns the new limit. Login shells allow only
+    """Raise the limit to `OPEN_FILES`, or as far as the system permits. Returns the new limit. Login shells allow only
     1,024."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    most = WANTED if hard == resource.RLIM_INFINITY else min(WANTED, hard)
+    most = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
     if soft != resource.RLIM_INFINITY and soft < most:
         with contextlib.suppress(OSError, ValueError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
     soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    return WANTED if soft == resource.RLIM_INFINITY else soft
+    return OPEN_FILES if soft == resource.RLIM_INFINITY else soft

@@ -43,7 +43,7 @@ class HostOffer:
             set_sysctl(f"conf/{interface}/route_localnet", "0")
         if offered is None:
             self._table.keep("")
-            self.close_passages()
+            self.remove_accept_rules()
             return []
         meshes = [network for each in attachments for network in (each.network, each.overlay)]
         servers = [each for each in nameservers() if not each.is_link_local and str(each) != "::1"]
@@ -63,7 +63,7 @@ class HostOffer:
         message = f"this host cannot translate the addresses of members, because nftables did not accept rules: {error}"
         return [Problem(UNTRANSLATED, message, INSTALL), *closed[:1]]
 
-    def close_passages(self) -> None:
+    def remove_accept_rules(self) -> None:
         """Remove the rules that were added to the packet filters of other programs."""
         for keeper in self._filters.values():
             keeper.close()

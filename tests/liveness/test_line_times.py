@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.membership.line_times import LineTimes
+from smeg.liveness.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 from tests.builders import Desk, MadeMesh

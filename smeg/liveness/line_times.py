@@ -16,9 +16,8 @@ from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 SLOW = 0.25
 """seconds. Only round-trip times of at least this length are reported."""
-STEPS = 2
-"""Times are rounded up to steps. There are so many steps from a time to its double, and smaller changes are not
-reported."""
+STEPS_PER_DOUBLING = 2
+"""Times are rounded up, so that small changes are not reported."""
 REMEMBERED = 4096
 
 
@@ -72,4 +71,4 @@ class LineTimes:
 
 def _rounded(seconds: float) -> float:
     """The time, rounded up to the next step; 0 if it is too short to matter."""
-    return 2 ** (ceil(STEPS * log2(seconds)) / STEPS) if seconds >= SLOW / 2 else 0.0
+    return 2 ** (ceil(STEPS_PER_DOUBLING * log2(seconds)) / STEPS_PER_DOUBLING) if seconds >= SLOW / 2 else 0.0
