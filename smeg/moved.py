@@ -221,8 +221,10 @@ NAMES = {
     "actors.device": "smeg.device.plan_throttle smeg.device.interface",
     "actors.gossip": "actors.outbox actors.own_addresses",
     "actors.node": "actors.mesh_supervision",
+    "scenarios.playing.director": "scenarios.script.actions",
     "scenarios.real.hosts": "scenarios.real.namespaces",
     "scenarios.reports.run": "scenarios.playing.time_series",
+    "scenarios.script.checking": "scenarios.script.actions",
     "scenarios.script.values": "smeg.notation",
     "scenarios.simulated.gossip": "actors.beats",
     "smeg.answers.dashboard": "smeg.answers.problems",
@@ -255,12 +257,12 @@ RENAMED = """
     Neighbours=MemberDirectory Notary=Verifier Offer=Advertisement Offers=Advertisements OwnCarrier=OwnRelay
     OwnOffers=OwnAnnexes OwnStanding=MembershipAlarms Pair=Detour Papers=Certificates Papers=MeshDocuments
     Passports=ForeignMembers Player=SimulatedHost Pool=CertificateStore Question=PendingRequest RAISE=RAISE_INTERVAL
-    RealDeeds=RealActions RealTraffic=Traffic Reloading=ConfigUpdater Rule=RoutingRule STANDING=ROUTE_ALARMS
-    Seen=DaemonView Settings=CliSettings Shrinking=Shrinker Simulated=InterfaceModel SimulatedTraffic=Traffic
-    Site=HostSample Speaker=MemberAdvertisements Standing=CertifiedNode Standing=HostState Taken=CandidateRoute
-    Taken=IntakeResult Target=InterfacePlanner Told=RunData Truth=GroundTruth Tunnels=ClientRelays Verdicts=MemberStates
-    WANTED=OPEN_FILES WINDOW=BATCH_TIME Watch=FailureDetector Way=AdvertisedRoute Way=PacketPath Wish=RoleSetting
-    Words=KeyMessage Wrong=ReportMistake cancelled_at=cancellation_key find_places=find_memberships
+    REPLACED=ONE_AT_A_TIME RealDeeds=RealActions RealTraffic=Traffic Reloading=ConfigUpdater Rule=RoutingRule
+    STANDING=ROUTE_ALARMS Seen=DaemonView Settings=CliSettings Shrinking=Shrinker Simulated=InterfaceModel
+    SimulatedTraffic=Traffic Site=HostSample Speaker=MemberAdvertisements Standing=CertifiedNode Standing=HostState
+    Taken=CandidateRoute Taken=IntakeResult Target=InterfacePlanner Told=RunData Truth=GroundTruth Tunnels=ClientRelays
+    Verdicts=MemberStates WANTED=OPEN_FILES WINDOW=BATCH_TIME Watch=FailureDetector Way=AdvertisedRoute Way=PacketPath
+    Wish=RoleSetting Words=KeyMessage Wrong=ReportMistake cancelled_at=cancellation_key find_places=find_memberships
     following=admitted_below found=create_mesh heft=bridge_cost hosted=admitted_by in_order=with_sorted_prefixes
     is_paper=is_certificate is_predecessors=is_predecessor_file left_paths=inherited_paths links=link_costs
     may_offer=may_advertise mislead=install offered=advertised offered_prefix=advertised_prefix pack_paths=pack_routes

@@ -114,7 +114,7 @@ class MemberDirectory:
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
         """Random peers that are not thought dead, at most `limit`."""
-        living = [key for key in self.members.rings.peers if key != self.own and key not in self._silent]
+        living = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
         return tuple(random.sample(living, min(limit, len(living))))
 
     def find_other(self, text: str) -> Member:
@@ -143,7 +143,7 @@ class MemberDirectory:
 
     def is_up(self, node: NodeKey) -> bool:
         """Whether the daemon of a member answers, as far as is known."""
-        return node not in self._silent and node not in self._pruned
+        return node not in self._offline and node not in self._pruned
 
     def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned

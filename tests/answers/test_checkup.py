@@ -244,7 +244,7 @@ def test_a_user_who_may_not_ask_the_daemon_is_not_told_that_its_port_is_taken() 
     taken = {("tcp", 51800): "Address already in use", ("udp", 51820): "Address already in use"}
     seen = replace(WELL, daemon=None, net_admin=False, listening=taken)
     assert (said(seen)["ports"], said(seen)["permission"]) == (State.WRONG, State.WARNING)
-    found = said(replace(seen, silent=refused))
+    found = said(replace(seen, daemon_error=refused))
     assert found["ports"] is State.UNKNOWN
     assert "permission" not in found
 

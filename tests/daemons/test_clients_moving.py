@@ -18,7 +18,7 @@ def relay_of(client: Host, seen_by: Host) -> str:
     return str(via[0]["name"]) if via else ""
 
 
-def test_a_killed_daemon_that_is_back_within_its_grace_stays_the_relay_of_its_clients() -> None:
+def test_a_client_uses_its_spare_relay_while_the_daemon_of_its_relay_is_down_and_returns_at_once() -> None:
     world = World(7, PEERS + 4, heartbeat_interval=1.0)
     world.runtime.tracing = False
     for number, host in enumerate(world.hosts):
@@ -31,10 +31,11 @@ def test_a_killed_daemon_that_is_back_within_its_grace_stays_the_relay_of_its_cl
     relay = next(host for host in world.hosts if host.name == relay_of(client, client))
     others = [host for host in world.hosts if host is not relay]
     relay.kill()
-    assert world.run(10.0, lambda: client.members("demo")[relay.name] == "daemon-down")
-    assert {relay_of(client, host) for host in others} == {relay.name}
+    assert world.run(10.0, lambda: all(host.members("demo")[relay.name] == "daemon-down" for host in others))
+    (spare,) = {relay_of(client, host) for host in others}
+    assert spare not in ("", relay.name), "a daemon that is down passes on no handshakes"
     relay.start()
-    assert world.run(30.0, lambda: set(client.members("demo").values()) == {"alive"})
+    assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in others))
     assert {relay_of(client, host) for host in others} == {relay.name}
 
 

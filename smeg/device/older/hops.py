@@ -42,7 +42,7 @@ def with_older_members(
         if hop is not None:
             to[key] = hop
     relayed = {key: relay for key, relay in found.relayed.items() if key not in decrypted}
-    return Hops(found.neighbours - read | old.neighbours, to, None, relayed)
+    return Hops(found.neighbours - decrypted | old.neighbours, to, None, relayed)
 
 
 def older_hops(
