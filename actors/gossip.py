@@ -51,7 +51,7 @@ COUNT_EVERY = 2.0
 """seconds between two reports of the counters."""
 MEASURE_EVERY = 1.0
 """seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
-the other actors have to know that before they give up its tunnel. Heartbeats wake this actor often enough."""
+the other actors have to know that before they give up its tunnel."""
 LONGEST_UNSETTLED = 0.05
 """seconds for which waiting messages may delay what is due."""
 MAX_HOSTS = 1024
@@ -109,6 +109,8 @@ class GossipActor(Actor):
         """The code of the problem that keeps it from listening at the configured address. Empty if there is none."""
         self._unknown_senders = 0
         self._count_at = self._measure_at = self._settled_at = 0.0
+        self._has_received = False
+        """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
         self._deadline: float | None = None
         self._beats = Beats(self._switchboard)
 
@@ -246,6 +248,7 @@ class GossipActor(Actor):
         out: list[Message] = []
         for _ in range(BATCHES):
             batch = self.transport.receive(now)
+            self._has_received |= bool(batch.messages)
             for inbound in batch.messages:
                 try:
                     found = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
@@ -272,8 +275,8 @@ class GossipActor(Actor):
         self.outbox.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
-        if now >= self._measure_at:
-            self._measure_at = now + MEASURE_EVERY
+        if self._has_received and now >= self._measure_at:
+            self._has_received, self._measure_at = False, now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
         if schedule.is_due(self._count_at):
