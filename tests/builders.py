@@ -1,14 +1,13 @@
 """Builders for meshes, nodes and the documents that they sign. All keys are derived from labels, so every run sees the
 same bytes.
 
-`Desk` is one replica with everything that verifies its documents, but without a membership core.
+`NodeLedger` is one replica with everything that verifies its documents, but without a membership core.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
-from functools import cache
 from hashlib import blake2b
 from ipaddress import IPv6Network
 
@@ -83,7 +82,7 @@ class Node:
     wireguard: Secret
     curve: Secret
     serial: int
-    papers: tuple[Document, ...]
+    credentials: tuple[Document, ...]
     """The chain of certificates, beginning with the admin's. The last one is the credential."""
     given: Grant
     invite: Invite | None = None
@@ -102,7 +101,7 @@ class Node:
 
     @property
     def credential(self) -> bytes:
-        return self.papers[-1].hash
+        return self.credentials[-1].hash
 
     @property
     def proof(self) -> bytes:
@@ -111,7 +110,7 @@ class Node:
 
     @property
     def certificates(self) -> list[bytes]:
-        return [paper.raw for paper in self.papers]
+        return [each.raw for each in self.credentials]
 
     def record(self, counter: int = 1, own: OwnRecord | None = None) -> Document:
         own = own or OwnRecord(self.label, (Endpoint("192.0.2.1", 51800),), (Endpoint("192.0.2.1", 51820),))
@@ -177,7 +176,7 @@ class MadeMesh:
             allowed,
             node.proof,
         )
-        return replace(node, papers=(self.admin, certificate), given=allowed)
+        return replace(node, credentials=(self.admin, certificate), given=allowed)
 
     def certificate(
         self,
@@ -218,10 +217,10 @@ class MadeMesh:
         """A node that `by` admitted. Nothing checks whether `by` was allowed to."""
         certificate = self.certificate(label, invite, serial, given, stolen, proven)
         countersignature = new_countersignature(certificate, by.credential, at, by.identity)
-        papers = dict.fromkeys((*by.papers, self.admin, invite.document, certificate, countersignature))
+        credentials = dict.fromkeys((*by.credentials, self.admin, invite.document, certificate, countersignature))
         bare = self._bare(label, serial)
         bare = replace(bare, wireguard=stolen.wireguard, curve=stolen.curve) if stolen is not None else bare
-        return replace(bare, papers=tuple(papers), given=given or grant(), invite=invite, by=by)
+        return replace(bare, credentials=tuple(credentials), given=given or grant(), invite=invite, by=by)
 
     def renewed(self, node: Node, expires: int = WALL + 200 * DAY, at: int = WALL) -> Node:
         """The node with a new certificate from an admin, which replaces its first one."""
@@ -248,7 +247,7 @@ class MadeMesh:
             node.proof,
             Renewal(at, *came, former=former),
         )
-        return replace(node, papers=(self.admin, certificate), given=given, renewed=True)
+        return replace(node, credentials=(self.admin, certificate), given=given, renewed=True)
 
     def evict(
         self, node: Node, admitted: Iterable[Node] = (), serial: int | None = None, closed: bool = False
@@ -287,59 +286,7 @@ class MadeMesh:
         return Node(label, self.id, *keys, serial, (self.admin,), grant())
 
 
-@dataclass(frozen=True)
-class Universe:
-    """A mesh in which almost everything has happened: overused invites, evicts, leaves, rejoins, double counters."""
-
-    mesh: MadeMesh
-    nodes: tuple[Node, ...]
-    """One entry for each membership. So a node that left and rejoined is in it twice."""
-    statements: tuple[tuple[Document, tuple[bytes, ...]], ...]
-    """Records and removes, each with all certificates that it needs."""
-
-    def by_credential(self) -> dict[bytes, Node]:
-        return {node.credential: node for node in self.nodes}
-
-
-@cache
-def universe() -> Universe:
-    mesh = MadeMesh("universe")
-    founder, second = mesh.founder("founder"), mesh.founder("second", serial=3)
-    one, three, late = mesh.invite("one"), mesh.invite("three", uses=3), mesh.invite("late", uses=9)
-    client = grant(Role.CLIENT)
-    a1, a2 = mesh.joined("a1", one, founder), mesh.joined("a2", one, second)
-    a3 = mesh.joined("a3", one, a1)
-    b1, b2 = mesh.joined("b1", three, founder), mesh.joined("b2", three, a1)
-    b3, b4 = mesh.joined("b3", three, b2, given=client), mesh.joined("b4", three, b2)
-    ghost = mesh.joined("ghost", late, b1)
-    c1 = mesh.joined("c1", late, ghost)
-    c2 = mesh.joined("c2", late, c1)
-    short = mesh.joined("short", late, second, given=grant(expires=WALL + 10))
-    back, again = mesh.joined("b2", late, founder, serial=5), mesh.joined("a1", late, second, serial=4)
-    usurper = mesh.joined("usurper", late, second, stolen=b2)
-    old = mesh.joined("old", late, second, proven=False)
-    older = mesh.joined("older", late, founder, stolen=old)
-    renewed = mesh.renewed(a2), mesh.renewed(b1), mesh.renewed(c1, WALL + 5), mesh.rekeyed(b3), mesh.rekeyed(b4)
-    nodes = (*renewed, founder, second, a1, a2, a3, b1, b2, b3, b4, c1, c2, short, back, again, usurper, old, older)
-    other = OwnRecord("twin")
-    documents: list[tuple[Document, Node]] = []
-    for node in nodes:
-        documents += [(node.record(counter + node.serial), node) for counter in (0, 1, 3)]
-        documents.append((node.record(1 + node.serial, other), node))
-    documents += [(node.leave(2, serial), node) for node, serial in ((a2, 1), (b1, 1), (b3, 1), (b1, 7), (second, 3))]
-    documents += [(back.leave(9), back), (again.leave(6), again)]
-    documents += [(mesh.evict(b1), b1), (mesh.evict(b1, [ghost]), b1), (mesh.evict(a1, [b2]), a1), (mesh.evict(a2), a2)]
-    documents += [(mesh.evict(a1, [], 4), again), (mesh.evict(second), second), (mesh.evict(b4), b4)]
-    documents += [(mesh.evict(b3, [b1, b4], closed=True), b3), (mesh.evict(b3, [b2], 6, closed=True), b3)]
-    documents += [(mesh.evict(c2, [ghost, back], closed=True), c2)]
-    documents += [(mesh.lasting_evict(*said, closed=True), said[0]) for said in ((b3, [b2, b4]), (c1, [c2, again]))]
-    documents += [(mesh.lasting_evict(a1, [b2, a3]), a1), (mesh.lasting_evict(again, [b2]), again)]
-    confirmed = [*mesh.confirm((b2, b3, a1)), *mesh.confirm((b4, a3), serial=2)]
-    documents += [(document, founder) for document in (*confirmed, mesh.cancel(three, (b1, b4)))]
-    return Universe(mesh, nodes, tuple((document, tuple(node.certificates)) for document, node in documents))
-
-
-class Desk:
+class NodeLedger:
     """A ledger with its parts as attributes. `take` merges documents and works out what they change."""
 
     def __init__(self, mesh: str, verifier: Verifier = VERIFIER, ledger: Ledger | None = None) -> None:
@@ -352,8 +299,8 @@ class Desk:
     def take(self, documents: Iterable[bytes], wall: int = WALL) -> IntakeResult:
         return self.ledger.take(documents, wall)
 
-    def fork(self) -> Desk:
-        return Desk(self.mesh, self.verifier, self.ledger.fork())
+    def fork(self) -> NodeLedger:
+        return NodeLedger(self.mesh, self.verifier, self.ledger.fork())
 
     def admission(self, node: Node, wall: int = WALL) -> Admission:
         """The `Admission` with which `node` admits others. `node` has to be a member here."""

@@ -20,7 +20,8 @@ from smeg.membership.range_digest import DIGEST_BYTES, FAN_OUT
 from smeg.membership.switchboard import Switchboard
 from smeg.messages import Channel
 from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, Word, chunks, expect, pack, unpack
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node, universe
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
+from tests.membership.universe import universe
 
 ITEMS = st.lists(st.binary(max_size=80), max_size=20)
 WORDS = st.sampled_from(Word)
@@ -180,7 +181,7 @@ def test_two_cores_over_a_bad_line_come_to_the_same(one: list[int], two: list[in
     cores = {}
     for node, known in zip(PAIR, (one, two), strict=True):
         statements = [universe().statements[index] for index in known]
-        documents = [raw for document, papers in statements for raw in (*papers, document.raw)]
+        documents = [raw for document, credentials in statements for raw in (*credentials, document.raw)]
         # Both cores know both members from the start. Otherwise somebody would have to introduce them.
         basics = [raw for member in PAIR for raw in member.documents()]
         cores[node.key] = (node, core(node, [*basics, *documents], seed))

@@ -247,11 +247,11 @@ class InterfacePlanner:
     def reported_state(self) -> DeviceState:
         """The state that is reported to other actors: without preshared keys, and without peers that exist only for a
         moment."""
-        state, knocks = self._state_without_keys, self.view.dial_back_keys
+        state, dial_back_keys = self._state_without_keys, self.view.dial_back_keys
         assert state is not None, "the interface has a state"
-        if not knocks:
+        if not dial_back_keys:
             return state
-        return replace(state, peers={key: peer for key, peer in state.peers.items() if key not in knocks})
+        return replace(state, peers={key: peer for key, peer in state.peers.items() if key not in dial_back_keys})
 
     def preshared(self, state: DeviceState) -> list[m.PresharedApplied]:
         """The preshared keys that the interface has now, if they have changed or if other ones were wanted."""

@@ -33,7 +33,7 @@ from smeg.model.device import (
 from smeg.model.forwarding import Forwarding, Mode, Setting
 from smeg.model.hooks import Hooks
 from smeg.model.members import Members
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
@@ -54,10 +54,10 @@ def beyond(mode: Mode) -> DeviceSettings:
 @cache
 def members(count: int, place: Endpoint = HERE) -> Members:
     """This node and other members, `count` in total, all with the same endpoint."""
-    desk = Desk(HOME.id)
+    ledger = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (place,))).raw])
-    table = dict(desk.members.items())
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (place,))).raw])
+    table = dict(ledger.members.items())
     pattern = table[OTHER.key]
     for number in range(count - len(table)):
         # These members have no signed documents, because the Device actor does not check any.

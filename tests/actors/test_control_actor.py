@@ -22,17 +22,17 @@ from smeg.errors import Problem
 from smeg.local.settings import Keys
 from smeg.model.members import Members
 from smeg.requests import Command, decode_reply, encode_request
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 OWN = HOME.founder("own")
-DESK = Desk(HOME.id)
-DESK.take(OWN.documents())
-PLAN = desired_state(View(HOME.id, OWN.key, DESK.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
+LEDGER = NodeLedger(HOME.id)
+LEDGER.take(OWN.documents())
+PLAN = desired_state(View(HOME.id, OWN.key, LEDGER.members, frozenset(), (), 51820, 1420, 25), lambda members: [])
 assert PLAN is not None
 KNOWN = m.MeshAnnounced(HOME.id, "home", "starting")
 STARTED = m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home")
-MEMBERS = m.MembersChanged(HOME.id, 1, DESK.members)
+MEMBERS = m.MembersChanged(HOME.id, 1, LEDGER.members)
 APPLIED = m.DeviceApplied(HOME.id, 1, PLAN)
 TIMEOUT_MS = 60_000
 

@@ -28,7 +28,7 @@ from smeg.edges.gossip.events import AddressReported, Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.local.settings import Keys
 from smeg.model.members import Members
-from tests.builders import Desk, MadeMesh, Node
+from tests.builders import MadeMesh, Node, NodeLedger
 from tests.edges.transports import HOST, fill, free_port
 
 LIMITS = Limits(handshake=0.5, answer=1.0, connect=3.0, retry_first=0.05, retry_max=2.0)
@@ -63,11 +63,11 @@ while True:
 
 def members(mesh: MadeMesh, endpoints_of: dict[Node, tuple[Endpoint, ...]]) -> m.MembersChanged:
     """The members of a mesh, each with the endpoints that its record names."""
-    desk = Desk(mesh.id)
+    ledger = NodeLedger(mesh.id)
     for node, endpoints in endpoints_of.items():
         record = node.record(1, OwnRecord(node.label, endpoints))
-        desk.take([*node.certificates, record.raw])
-    return m.MembersChanged(mesh.id, 1, Members.of(desk.members))
+        ledger.take([*node.certificates, record.raw])
+    return m.MembersChanged(mesh.id, 1, Members.of(ledger.members))
 
 
 class Observer:

@@ -18,7 +18,7 @@ from smeg.answers.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
-from tests.builders import Desk, MadeMesh, Node
+from tests.builders import MadeMesh, Node, NodeLedger
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 
@@ -130,9 +130,9 @@ def test_if_many_members_join_at_once_some_are_named_and_the_rest_are_counted(jo
 
 
 def members_of(mesh: MadeMesh, nodes: list[Node]) -> m.MembersChanged:
-    desk = Desk(mesh.id)
-    desk.take([document for node in nodes for document in node.documents()])
-    return m.MembersChanged(mesh.id, len(nodes), desk.members)
+    ledger = NodeLedger(mesh.id)
+    ledger.take([document for node in nodes for document in node.documents()])
+    return m.MembersChanged(mesh.id, len(nodes), ledger.members)
 
 
 EVENT = {"number": 7, "time": 0, "kind": "pruned", "mesh": "paris", "node": "n", "name": "ly\x1bon", "text": ""}

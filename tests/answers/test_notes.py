@@ -12,7 +12,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
-from tests.builders import Desk, MadeMesh, grant, older, secret
+from tests.builders import MadeMesh, NodeLedger, grant, older, secret
 
 
 def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
@@ -48,10 +48,10 @@ def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
 def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     mesh = MadeMesh("home")
     one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
-    desk = Desk(mesh.id)
+    ledger = NodeLedger(mesh.id)
     for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
-        desk.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
-    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, 1, desk.members))
+        ledger.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
+    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, 1, ledger.members))
     assert [len(shared_name(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
     view.liveness = m.LivenessChanged(mesh.id, 1, 1, None, frozenset({two.key}))
     assert shared_name(view, one.key) == [], "a machine that was installed again may have its old name"
@@ -61,17 +61,17 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
     mesh = MadeMesh("readable")
     founder = mesh.founder("peer")
     phone = mesh.joined("phone", mesh.invite("phone"), founder, given=grant(Role.CLIENT))
-    desk = Desk(mesh.id)
+    ledger = NodeLedger(mesh.id)
     for node in (founder, phone):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
     view = MeshView(mesh.id, "home")
 
     def said(members: Members) -> str:
         view.members = m.MembersChanged(mesh.id, 1, members)
         return " ".join(note.message for note in notes([view], m.KeysOnlyHere(0, frozenset()), False))
 
-    assert said(desk.members) == ""
-    assert said(older(desk.members, [phone.key])) == "relays in home can read what is sent to and from phone"
-    peer = desk.members[founder.key]
-    unable = desk.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
+    assert said(ledger.members) == ""
+    assert said(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"
+    peer = ledger.members[founder.key]
+    unable = ledger.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
     assert said(unable) == "relays in home can read the packets of clients, because of peer"

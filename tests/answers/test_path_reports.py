@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.model.device import PeerStats, Quality
 from smeg.model.route_policy import RoutePolicy
-from tests.builders import QUICK, Desk, MadeMesh, Node
+from tests.builders import QUICK, MadeMesh, Node, NodeLedger
 
 HOME = MadeMesh("home")
 OWN, *OTHERS = (HOME.founder(label, serial=number) for number, label in enumerate(("own", "a", "b", "c", "d"), 1))
@@ -35,11 +35,11 @@ class FedDashboard:
     """A dashboard that has received the messages of its daemon's actors."""
 
     def __init__(self, *clients: Node) -> None:
-        desk = Desk(HOME.id)
+        ledger = NodeLedger(HOME.id)
         for node in (OWN, *OTHERS):
             record = OwnRecord(node.label, (GOSSIP,), (ENDPOINT,), client="tcp+udp" if node in clients else "")
-            desk.take([*node.certificates, node.record(1, record).raw])
-        self.members = desk.members
+            ledger.take([*node.certificates, node.record(1, record).raw])
+        self.members = ledger.members
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
         self.feed(m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, 1, self.members))
         self.change()

@@ -26,7 +26,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
     found: dict[str, MeshView] = {}
     dead = frozenset(other.key for other in world.daemons.values() if not other.alive)
     for label, mesh in world.meshes.items():
-        if mesh.id not in daemon.papers:
+        if mesh.id not in daemon.credentials:
             continue
         view = found[mesh.id] = MeshView(mesh.id, label)
         said = [
@@ -34,7 +34,7 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
             m.MembersChanged(mesh.id, 1, world.members(mesh.id)),
             m.LivenessChanged(mesh.id, 1, 1, None, dead),
             m.AnnexesChanged(mesh.id, 1, dict(world.annexes[mesh.id])),
-            m.Admitted(mesh.id, tuple(daemon.papers[mesh.id].certificates)),
+            m.Admitted(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
             *(said for said in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if said is not None),
         ]
         for message in said:

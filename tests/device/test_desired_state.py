@@ -23,7 +23,7 @@ from smeg.model.device import DeviceState
 from smeg.model.load_sharing import WHOLE, prefixes
 from smeg.model.members import Members
 from smeg.model.rings import Rings
-from tests.builders import DAY, QUICK, WALL, Desk, MadeMesh, Node, grant, older, secret
+from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant, older, secret
 
 MESH = MadeMesh("wanted")
 OVERLAY = overlay_prefix(MESH.id)
@@ -41,11 +41,11 @@ def nodes() -> list[Node]:
 
 
 def members() -> Members:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in nodes():
-        desk.take([*node.certificates, node.record(1).raw])
-    assert len(desk.members) == len(nodes())
-    return desk.members
+        ledger.take([*node.certificates, node.record(1).raw])
+    assert len(ledger.members) == len(nodes())
+    return ledger.members
 
 
 Behind = dict[int, list[IPv6Network]]

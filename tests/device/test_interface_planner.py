@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.model.device import PeerStats
 from smeg.model.members import Members
-from tests.builders import WALL, Desk, MadeMesh, grant
+from tests.builders import WALL, MadeMesh, NodeLedger, grant
 
 HOME = MadeMesh("home")
 OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
@@ -23,14 +23,14 @@ DEAD, ALIVE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 
 
 def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
-    desk = Desk(HOME.id)
+    ledger = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
     behind: tuple[IPv6Network, ...] = ()
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25, behind=behind)
     made = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
     made.update(m.HostsReached(HOME.id, 1, gossip))
-    made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(desk.members.items()))))
+    made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(ledger.members.items()))))
     return made
 
 
@@ -77,11 +77,11 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
 def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
     """Clients have no endpoints to probe, so they would count as silent for ever."""
     own, client = (HOME.founder(name, serial=3 + n, given=grant(Role.CLIENT)) for n, name in enumerate("ab"))
-    desk = Desk(HOME.id)
+    ledger = NodeLedger(HOME.id)
     for node in (own, client, OTHER):
-        desk.take(node.documents())
+        ledger.take(node.documents())
     made = InterfacePlanner(
-        View(HOME.id, own.key, desk.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
+        View(HOME.id, own.key, ledger.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
     made.update(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
     assert made.view.silent == {OTHER.key}

@@ -17,7 +17,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.device import DeviceState, PeerStats, WgPeer
 from smeg.model.members import Members
-from tests.builders import QUICK, Desk, MadeMesh
+from tests.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 HERE, THERE, NAMED = Endpoint("192.0.2.1", 1), Endpoint("2001:db8::1", 1), Endpoint("gate.example", 1)
@@ -45,9 +45,9 @@ class Underlay:
 
 @cache
 def somebody() -> Member:
-    node, desk = HOME.founder("own"), Desk(HOME.id)
-    desk.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
-    return desk.members[node.key]
+    node, ledger = HOME.founder("own"), NodeLedger(HOME.id)
+    ledger.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
+    return ledger.members[node.key]
 
 
 class Reached:

@@ -22,7 +22,7 @@ from smeg.documents.records import MAX_VIA, Member, OwnRecord, Route
 from smeg.model.device import DeviceState
 from smeg.model.members import Members
 from smeg.model.rings import Rings
-from tests.builders import QUICK, Desk, MadeMesh, grant, older, secret
+from tests.builders import QUICK, MadeMesh, NodeLedger, grant, older, secret
 from tests.device.fabric import Fabric
 
 MESH = MadeMesh("carriers")
@@ -40,12 +40,12 @@ def everybody() -> Members:
     clients = [
         MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
     ]
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for number, node in enumerate((*founders, *clients)):
         places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
-    assert len(desk.members) == PEERS + CLIENTS
-    return desk.members
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
+    assert len(ledger.members) == PEERS + CLIENTS
+    return ledger.members
 
 
 def peers() -> list[NodeKey]:

@@ -41,7 +41,7 @@ def established(documents: list[bytes], credential: bytes) -> CertifiedNode:
 def refusal(*documents: Document) -> str:
     """The code with which the last document is refused as a credential, when the others are offered with it."""
     chain = Chain(MESH.id, VERIFIER)
-    raws = [document.raw for document in (*FOUNDER.papers, *documents)]
+    raws = [document.raw for document in (*FOUNDER.credentials, *documents)]
     with pytest.raises(RemoteError) as refused:
         chain.establish(documents[-1].hash, advertised(raws))
     assert chain.certified(documents[-1].hash) is None
@@ -63,40 +63,40 @@ def test_the_order_in_which_certificates_are_offered_does_not_matter() -> None:
         assert established(list(documents), GUEST.credential).node == GUEST.key
 
 
-@pytest.mark.parametrize("absent", range(len(CLIENT.papers) - 1))
+@pytest.mark.parametrize("absent", range(len(CLIENT.credentials) - 1))
 def test_a_chain_with_any_link_missing_says_so_at_once_and_keeps_nothing_that_proves_it(absent: int) -> None:
     """If the chain waited for the missing certificate, the daemon would hang."""
     chain = Chain(MESH.id, VERIFIER)
-    papers = [paper for at, paper in enumerate(CLIENT.papers) if at != absent]
+    credentials = [each for at, each in enumerate(CLIENT.credentials) if at != absent]
     with pytest.raises(MissingDocuments) as missing:
-        chain.establish(CLIENT.credential, advertised([paper.raw for paper in papers]))
-    assert missing.value.hashes == {CLIENT.papers[absent].hash}
+        chain.establish(CLIENT.credential, advertised([each.raw for each in credentials]))
+    assert missing.value.hashes == {CLIENT.credentials[absent].hash}
     assert chain.certified(CLIENT.credential) is None
     assert chain.establish(CLIENT.credential, advertised(CLIENT.certificates)).node == CLIENT.key
 
 
 @QUICK
-@given(st.sets(st.sampled_from(range(len(CLIENT.papers)))), st.sampled_from([GUEST, CLIENT]))
+@given(st.sets(st.sampled_from(range(len(CLIENT.credentials)))), st.sampled_from([GUEST, CLIENT]))
 def test_any_part_of_a_chain_is_enough_or_is_refused(present: set[int], node: Node) -> None:
-    papers = [CLIENT.papers[at].raw for at in present]
+    credentials = [CLIENT.credentials[at].raw for at in present]
     needed = set(node.certificates)
     try:
-        assert established(papers, node.credential).node == node.key
-        assert needed <= set(papers)
+        assert established(credentials, node.credential).node == node.key
+        assert needed <= set(credentials)
     except MissingDocuments:
-        assert not needed <= set(papers)
+        assert not needed <= set(credentials)
 
 
 def test_forged_countersignatures_that_name_each_other_cost_no_time() -> None:
     """Each countersignature names the one below it twice, and the lowest one is missing. A naive search takes 2^200
     steps."""
     below = bytes(32)
-    papers: list[Document] = []
+    credentials: list[Document] = []
     for _ in range(200):
-        papers.append(seal_countersignature(below, below))
-        below = papers[-1].hash
+        credentials.append(seal_countersignature(below, below))
+        below = credentials[-1].hash
     with pytest.raises(MissingDocuments) as missing:
-        established([paper.raw for paper in papers], below)
+        established([each.raw for each in credentials], below)
     assert missing.value.hashes == {bytes(32)}
 
 
@@ -130,7 +130,7 @@ def test_a_certificate_is_accepted_exactly_when_it_only_narrows_its_issuers(wide
     if narrows:
         assert established(node.certificates, node.credential).node == node.key
     else:
-        assert refusal(*node.papers) == "too-broad"
+        assert refusal(*node.credentials) == "too-broad"
 
 
 @QUICK
@@ -152,7 +152,7 @@ def test_an_invite_broader_than_its_admin_is_refused() -> None:
     seed = secret("one-use")
     invite = new_invite(small, MESH.admin_seed, node_key(seed), 1, 1, WALL + DAY, BROAD)
     node = MESH.joined("node", Invite(invite, seed), FOUNDER, given=NARROW)
-    assert refusal(small, *node.papers) == "too-broad"
+    assert refusal(small, *node.credentials) == "too-broad"
 
 
 def test_only_a_countersignature_or_an_admin_admits() -> None:
@@ -165,13 +165,13 @@ def test_a_node_certificate_that_nobody_countersigned_is_not_kept() -> None:
     chain = Chain(MESH.id, VERIFIER)
     for serial in range(20):
         certificate = MESH.certificate("flood", INVITE, serial)
-        papers = advertised([MESH.admin.raw, INVITE.document.raw, certificate.raw])
+        credentials = advertised([MESH.admin.raw, INVITE.document.raw, certificate.raw])
         with pytest.raises(RemoteError):
-            chain.establish(certificate.hash, papers)
+            chain.establish(certificate.hash, credentials)
         forged = new_countersignature(certificate, FOUNDER.credential, WALL, secret("nobody"))
         with pytest.raises(RemoteError):
             chain.establish(
-                forged.hash, advertised([*FOUNDER.certificates, *map(raw_of, (forged, certificate))]) | papers
+                forged.hash, advertised([*FOUNDER.certificates, *map(raw_of, (forged, certificate))]) | credentials
             )
         genuine = new_countersignature(certificate, FOUNDER.credential, WALL, FOUNDER.identity)
         with pytest.raises(MissingDocuments):
@@ -191,7 +191,7 @@ def test_signatures_by_the_wrong_key_are_refused_at_every_link() -> None:
     assert refusal(read_again(fields)) == "bad-signature"
     invite = new_invite(MESH.admin, wrong, keys, 1, 1, WALL + DAY, NARROW)
     node = MESH.joined("node", Invite(invite, wrong), FOUNDER, given=NARROW)
-    assert refusal(*node.papers) == "bad-signature"
+    assert refusal(*node.credentials) == "bad-signature"
     certificate = new_node(INVITE.document, wrong, node.key, node.key, node.key, 1, NARROW)
     countersignature = new_countersignature(certificate, FOUNDER.credential, WALL, FOUNDER.identity)
     assert refusal(INVITE.document, certificate, countersignature) == "bad-signature"
@@ -203,11 +203,11 @@ def test_signatures_by_the_wrong_key_are_refused_at_every_link() -> None:
 def test_no_certificate_counts_that_names_another_mesh() -> None:
     elsewhere = MadeMesh("elsewhere").id
     invite = new_invite(replace(MESH.admin, mesh=elsewhere), MESH.admin_seed, node_key(INVITE.seed), 1, 1, WALL, NARROW)
-    assert refusal(*MESH.joined("node", Invite(invite, INVITE.seed), FOUNDER, given=NARROW).papers) == "wrong-mesh"
-    named = replace(GUEST.papers[-2], mesh=elsewhere)
-    assert refusal(*GUEST.papers[:-1], new_countersignature(named, FOUNDER.credential, WALL, FOUNDER.identity)) == (
-        "wrong-mesh"
-    )
+    assert refusal(*MESH.joined("node", Invite(invite, INVITE.seed), FOUNDER, given=NARROW).credentials) == "wrong-mesh"
+    named = replace(GUEST.credentials[-2], mesh=elsewhere)
+    assert refusal(
+        *GUEST.credentials[:-1], new_countersignature(named, FOUNDER.credential, WALL, FOUNDER.identity)
+    ) == ("wrong-mesh")
 
 
 def read_again(document: Document) -> Document:
@@ -220,23 +220,23 @@ def test_a_countersignature_counts_until_the_deadline_and_not_after(at: int, fin
     if fine:
         assert established(node.certificates, node.credential).node == node.key
     else:
-        assert refusal(*node.papers) == "token-expired"
+        assert refusal(*node.credentials) == "token-expired"
 
 
 def test_neither_a_client_nor_the_node_itself_may_countersign() -> None:
     by_client = MESH.joined("x", INVITE, CLIENT)
-    assert refusal(*by_client.papers) == "no-authority"
+    assert refusal(*by_client.credentials) == "no-authority"
     by_itself = MESH.joined("guest", INVITE, GUEST, serial=2)
-    assert refusal(*by_itself.papers) == "no-authority"
+    assert refusal(*by_itself.credentials) == "no-authority"
 
 
 def test_documents_in_each_others_place_are_malformed() -> None:
-    certificate = GUEST.papers[-2]
-    admin_issued = FOUNDER.papers[-1]
-    assert refusal(*GUEST.papers, seal_countersignature(INVITE.document.hash, FOUNDER.credential)) == "malformed"
-    assert refusal(*GUEST.papers, seal_countersignature(certificate.hash, INVITE.document.hash)) == "malformed"
-    assert refusal(*GUEST.papers, seal_countersignature(admin_issued.hash, GUEST.credential)) == "malformed"
-    assert refusal(*GUEST.papers, seal_countersignature(GUEST.credential, GUEST.credential)) == "malformed"
+    certificate = GUEST.credentials[-2]
+    admin_issued = FOUNDER.credentials[-1]
+    assert refusal(*GUEST.credentials, seal_countersignature(INVITE.document.hash, FOUNDER.credential)) == "malformed"
+    assert refusal(*GUEST.credentials, seal_countersignature(certificate.hash, INVITE.document.hash)) == "malformed"
+    assert refusal(*GUEST.credentials, seal_countersignature(admin_issued.hash, GUEST.credential)) == "malformed"
+    assert refusal(*GUEST.credentials, seal_countersignature(GUEST.credential, GUEST.credential)) == "malformed"
     under_node = new_node(admin_issued, FOUNDER.identity, GUEST.key, GUEST.key, GUEST.key, 1, NARROW)
     assert refusal(under_node) == "malformed"
     under_invite = new_invite(INVITE.document, INVITE.seed, GUEST.key, 1, 1, WALL, NARROW)
@@ -264,9 +264,9 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
     codes: list[str] = []
     for serial in range(2 + USES_SLACK + 5):
         node = MESH.joined("same" if serial % 2 else f"other {serial}", invite, FOUNDER, serial)
-        papers: dict[bytes, Certificate] = advertised(node.certificates)
+        credentials: dict[bytes, Certificate] = advertised(node.certificates)
         try:
-            chain.establish(node.credential, papers)
+            chain.establish(node.credential, credentials)
         except RemoteError as error:
             codes.append(error.problem.code)
     assert codes == ["invite-flooded"] * 5
@@ -287,10 +287,10 @@ def test_stored_certificates_are_drained_once_and_ancestors_first() -> None:
     chain = Chain(MESH.id, VERIFIER)
     chain.establish(GUEST.credential, advertised(GUEST.certificates))
     assert established(chain.drain(), GUEST.credential).node == GUEST.key
-    papers = advertised([*CLIENT.certificates, MESH.certificate("nobody", INVITE).raw])
+    credentials = advertised([*CLIENT.certificates, MESH.certificate("nobody", INVITE).raw])
     for credential in (CLIENT.credential, MESH.certificate("nobody", INVITE).hash):
         with suppress(RemoteError):
-            chain.establish(credential, papers)
+            chain.establish(credential, credentials)
     assert chain.drain() == CLIENT.certificates[-2:]
     assert chain.drain() == []
 
@@ -298,15 +298,15 @@ def test_stored_certificates_are_drained_once_and_ancestors_first() -> None:
 def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
     invite = MESH.invite("line", uses=400)
     node = FOUNDER
-    papers = dict.fromkeys(FOUNDER.certificates)
+    credentials = dict.fromkeys(FOUNDER.certificates)
     for index in range(400):
-        above = replace(node, papers=node.papers[-1:])
+        above = replace(node, credentials=node.credentials[-1:])
         node = MESH.joined(f"line {index % 2}", invite, above, serial=index + 2)
-        papers |= dict.fromkeys(node.certificates)
-    standing = established(list(papers), node.credential)
+        credentials |= dict.fromkeys(node.certificates)
+    standing = established(list(credentials), node.credential)
     assert sum(1 for _ in standing.with_ancestors()) == 401
     assert repr(standing)
-    assert standing == established(list(papers), node.credential)
+    assert standing == established(list(credentials), node.credential)
 
 
 def test_an_invite_that_nobody_has_used_is_kept_with_the_admin_that_gave_it() -> None:

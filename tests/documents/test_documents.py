@@ -18,7 +18,7 @@ from smeg.documents.removes import read_remove, seal_evict
 from smeg.documents.signing import MAX_DOCUMENT, MAX_REMOVE, Kind, encode, read, seal, signed_part
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
-from tests.builders import QUICK, VERIFIER, Desk, MadeMesh, Node, secret
+from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
 
 MESH = MadeMesh("documents")
 FOUNDER = MESH.founder()
@@ -28,8 +28,8 @@ RECORD = GUEST.record(2, OwnRecord("guest", (Endpoint("192.0.2.1", 51800),), via
 SPECIMENS = [
     MESH.admin,
     INVITE.document,
-    GUEST.papers[-2],
-    GUEST.papers[-1],
+    GUEST.credentials[-2],
+    GUEST.credentials[-1],
     RECORD,
     GUEST.leave(3),
     MESH.evict(GUEST, [FOUNDER]),
@@ -95,9 +95,9 @@ def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) 
     for byte in range(len(document.raw)):
         altered = bytearray(document.raw)
         altered[byte] ^= 1 << byte % 8
-        desk = Desk(MESH.id, verifier)
-        desk.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
-        kept = desk.everything()
+        ledger = NodeLedger(MESH.id, verifier)
+        ledger.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
+        kept = ledger.everything()
         assert bytes(altered) not in kept
         assert document.raw not in kept
 
@@ -113,32 +113,32 @@ def test_a_signature_counts_for_its_own_kind_only(document: Any, kind: Kind) -> 
 def test_unknown_fields_and_odd_spelling_survive_as_they_were_signed() -> None:
     content = orjson.dumps({**body(GUEST.record(2).raw), "future": {"a": [1, None]}}, option=orjson.OPT_INDENT_2)
     raw = sign(GUEST.identity, signed_part(Kind.RECORD, content)) + content
-    desk = Desk(MESH.id)
-    desk.take([*GUEST.certificates, raw])
-    assert desk.members[GUEST.key].record.document.raw == raw
-    second = Desk(MESH.id)
-    second.take(desk.everything())
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*GUEST.certificates, raw])
+    assert ledger.members[GUEST.key].record.document.raw == raw
+    second = NodeLedger(MESH.id)
+    second.take(ledger.everything())
     assert raw in second.everything()
-    assert second.replica == desk.replica
+    assert second.replica == ledger.replica
 
 
 def test_a_certificate_with_unknown_fields_admits_and_is_relayed_as_it_was_signed() -> None:
     content = orjson.dumps({"future": 1, **body(INVITE.document.raw)})
     raw = sign(MESH.admin_seed, signed_part(Kind.INVITE, content)) + content
     guest = MESH.joined("guest", type(INVITE)(read(raw), INVITE.seed), FOUNDER)
-    desk = Desk(MESH.id)
-    desk.take(guest.documents())
-    assert guest.key in desk.members
-    assert raw in desk.everything()
+    ledger = NodeLedger(MESH.id)
+    ledger.take(guest.documents())
+    assert guest.key in ledger.members
+    assert raw in ledger.everything()
 
 
 def test_documents_of_another_mesh_are_refused_one_by_one() -> None:
     other = MadeMesh("another")
     stranger = other.founder()
-    desk = Desk(MESH.id)
-    desk.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
-    assert desk.intake.refused == {"wrong-mesh": 5}
-    assert desk.everything() == []
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
+    assert ledger.intake.refused == {"wrong-mesh": 5}
+    assert ledger.everything() == []
 
 
 def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
@@ -146,9 +146,9 @@ def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
     fields = body(MESH.admin.raw)
     fields["root"] = body(MadeMesh("another").admin.raw)["root"]
     forged = seal(Kind.ADMIN, MESH.id, {k: v for k, v in fields.items() if k not in ("kind", "mesh")}, secret("x"))
-    desk = Desk(MESH.id)
-    desk.take([forged.raw])
-    assert desk.intake.refused == {"wrong-root": 1}
+    ledger = NodeLedger(MESH.id)
+    ledger.take([forged.raw])
+    assert ledger.intake.refused == {"wrong-root": 1}
 
 
 @pytest.mark.parametrize(
@@ -200,11 +200,11 @@ def sized(node: Node, room: int) -> bytes:
 
 
 def test_a_record_may_have_so_many_bytes_and_no_more() -> None:
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD + 1)])
-    assert desk.members == {}
-    desk.take([sized(FOUNDER, MAX_RECORD)])
-    assert FOUNDER.key in desk.members
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD + 1)])
+    assert ledger.members == {}
+    ledger.take([sized(FOUNDER, MAX_RECORD)])
+    assert FOUNDER.key in ledger.members
     with pytest.raises(RemoteError):
         VERIFIER.read(bytes(64) + orjson.dumps({"kind": "record", "mesh": "", "pad": "p" * MAX_DOCUMENT}))
 

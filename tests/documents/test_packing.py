@@ -12,7 +12,7 @@ from tests.builders import QUICK, MadeMesh
 
 MESH = MadeMesh("packing")
 GUEST = MESH.joined("guest", MESH.invite("one"), MESH.founder())
-PAPERS = [GUEST.papers[-2].raw, GUEST.papers[-1].raw]
+CREDENTIALS = [GUEST.credentials[-2].raw, GUEST.credentials[-1].raw]
 SIGNATURES = st.binary(min_size=64, max_size=64)
 # Valid values, values that only look valid, and neighbours that share their quotation marks.
 TEXTS = st.one_of(
@@ -31,7 +31,7 @@ BODIES = st.one_of(
 @given(st.lists(st.tuples(SIGNATURES, BODIES).map(b"".join), min_size=1, max_size=4))
 @example([bytes(64) + b'"' + b"A" * 43 + b'"' + b"A" * 43 + b'"'])
 @example([bytes(64) + b'"' + b"A" * 42 + b'B"'])
-@example(PAPERS)
+@example(CREDENTIALS)
 def test_packed_documents_come_back_byte_for_byte(documents: list[bytes]) -> None:
     assert unpack(pack(documents, MESH.id), MESH.id) == tuple(documents)
 
@@ -49,4 +49,4 @@ def test_a_record_takes_little_more_than_its_signature() -> None:
 
 
 def test_a_node_certificate_and_its_countersignature_take_little_more_than_signatures_proofs_and_keys() -> None:
-    assert len(pack(PAPERS, MESH.id)) < 4 * 64 + 6 * 32 + 60
+    assert len(pack(CREDENTIALS, MESH.id)) < 4 * 64 + 6 * 32 + 60

@@ -25,7 +25,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import Refresh
 from smeg.model.members import Members, Ranks
 from smeg.wire import Word, pack
-from tests.builders import Desk, MadeMesh, grant
+from tests.builders import MadeMesh, NodeLedger, grant
 
 MESH = MadeMesh("heartbeat")
 HB = 5.0
@@ -37,12 +37,12 @@ SLOW = Detection(HB, fast=False)
 
 @cache
 def members(peers: int, clients: int = 0) -> Members:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for number in range(peers):
-        desk.take(MESH.founder(f"peer {number}").documents())
+        ledger.take(MESH.founder(f"peer {number}").documents())
     for number in range(clients):
-        desk.take(MESH.founder(f"client {number}", given=grant(Role.CLIENT)).documents())
-    return Members.of(desk.members)
+        ledger.take(MESH.founder(f"client {number}", given=grant(Role.CLIENT)).documents())
+    return Members.of(ledger.members)
 
 
 EVERYBODY = members(6, 1)

@@ -6,7 +6,7 @@ from smeg import messages as m
 from smeg.liveness.line_times import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.round_trip import UNKNOWN, RoundTrip
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("home")
 NEAR, FAR = MESH.founder("near"), MESH.founder("far")
@@ -14,10 +14,10 @@ QUICK_LINE, SLOW_LINE = RoundTrip(0.02, 0.01), RoundTrip(1.0, 0.25)
 
 
 def members() -> m.MembersChanged:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in (NEAR, FAR):
-        desk.take(node.documents())
-    return m.MembersChanged(MESH.id, 1, desk.members)
+        ledger.take(node.documents())
+    return m.MembersChanged(MESH.id, 1, ledger.members)
 
 
 def test_slow_lines_are_told_once_and_what_is_expected_of_others_is_the_fastest() -> None:

@@ -18,21 +18,21 @@ from smeg.local.saving import Saving
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("introduction")
 OWN = MESH.founder("own")
 RECORD = read_record(OWN.record(1))
 OTHERS = [MESH.founder(f"other {number}") for number in range(8)]
-DESK = Desk(MESH.id)
+LEDGER = NodeLedger(MESH.id)
 for each in (OWN, *OTHERS):
-    DESK.take(each.documents())
-CONTACTS = tuple(Contact(DESK.members[each.key].certified.curve, ()) for each in OTHERS)
+    LEDGER.take(each.documents())
+CONTACTS = tuple(Contact(LEDGER.members[each.key].certified.curve, ()) for each in OTHERS)
 
 
 def known(count: int) -> Members:
     """This node, and this many of its contacts."""
-    return Members.of({each.key: DESK.members[each.key] for each in (OWN, *OTHERS[:count])})
+    return Members.of({each.key: LEDGER.members[each.key] for each in (OWN, *OTHERS[:count])})
 
 
 def stored(contacts: tuple[Contact, ...]) -> StoredMesh:
@@ -113,18 +113,20 @@ def test_a_node_that_knows_few_contacts_asks_each_at_most_once_more() -> None:
 
 
 def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_differ() -> None:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in (OWN, OTHERS[0]):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw])
+        ledger.take(
+            [*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw]
+        )
     neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
-    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
+    neighbours.update(m.MembersChanged(MESH.id, 1, ledger.members))
     contacts = StoredContacts(neighbours, saving)
     contacts.members_changed(0.0)
     assert contacts.refresh(Schedule(CONTACTS_AFTER - 0.1), active=True) == []
     assert contacts.refresh(Schedule(CONTACTS_AFTER), active=False) == [], "not before the node takes part"
     (written,) = contacts.refresh(Schedule(2 * CONTACTS_AFTER), active=True)
     assert isinstance(written, m.SaveMesh)
-    assert [contact.curve for contact in written.mesh.contacts] == [desk.members[OTHERS[0].key].certified.curve]
+    assert [contact.curve for contact in written.mesh.contacts] == [ledger.members[OTHERS[0].key].certified.curve]
     contacts.members_changed(2 * CONTACTS_AFTER)
     later = Schedule(2 * CONTACTS_AFTER)
     assert contacts.refresh(later, active=True) == []
@@ -134,16 +136,16 @@ def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_d
 
 def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() -> None:
     typed, inner = Endpoint("home.example.net", 51820), Endpoint("10.0.0.5", 51800)
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in (OWN, OTHERS[0]):
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
-    curve = desk.members[OTHERS[0].key].certified.curve
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
+    curve = ledger.members[OTHERS[0].key].certified.curve
     neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
     contacts = StoredContacts(neighbours, saving)
     told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
     assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})
     assert isinstance(saved, m.SaveMesh)
-    neighbours.update(m.MembersChanged(MESH.id, 1, desk.members))
+    neighbours.update(m.MembersChanged(MESH.id, 1, ledger.members))
     contacts.members_changed(0.0)
     assert contacts.refresh(Schedule(CONTACTS_AFTER), active=True) == [], "nothing has changed"
     assert saving.stored.contacts == (Contact(curve, (inner,), typed),)

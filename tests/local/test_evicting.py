@@ -1,7 +1,7 @@
 """The members that an evicted node had admitted: which of them stay, and which are removed with it."""
 
 from smeg.local.evicting import admitted_below, effects_of_evicting
-from tests.builders import Desk, MadeMesh
+from tests.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("guests")
 FOUNDER = MESH.founder()
@@ -9,20 +9,20 @@ HOST = MESH.joined("host", MESH.invite("host"), FOUNDER)
 
 
 def known(*nodes):
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in (FOUNDER, HOST, *nodes):
-        desk.take(node.documents())
-    return desk
+        ledger.take(node.documents())
+    return ledger
 
 
-def effects_of(desk, node):
-    members, quarantined = desk.members, desk.roster.quarantined
+def effects_of(ledger, node):
+    members, quarantined = ledger.members, ledger.roster.quarantined
     return effects_of_evicting({**members, **quarantined}[node.key], members, quarantined)
 
 
-def evict(desk, node):
-    its = effects_of(desk, node)
-    desk.take([MESH.evict(node, closed=True).raw])
+def evict(ledger, node):
+    its = effects_of(ledger, node)
+    ledger.take([MESH.evict(node, closed=True).raw])
     return its
 
 
@@ -59,5 +59,5 @@ def test_all_members_below_a_node_are_found_except_the_asking_node_and_those_bel
     many = MESH.invite("many", uses=9)
     guest = MESH.joined("guest", many, HOST)
     below, own = MESH.joined("below", many, guest), MESH.joined("own", many, guest)
-    desk = known(guest, below, own, MESH.joined("mine", many, own))
-    assert keys(admitted_below(desk.members, HOST.key, own.key)) == {guest.key, below.key}
+    ledger = known(guest, below, own, MESH.joined("mine", many, own))
+    assert keys(admitted_below(ledger.members, HOST.key, own.key)) == {guest.key, below.key}

@@ -21,7 +21,7 @@ from smeg.local.granting import changed_grant
 from smeg.local.renewing import LABEL, Renewing
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
-from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh, secret
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, secret
 from tests.local.worlds import UntracedWorld
 
 PREFIXES = st.builds(
@@ -102,10 +102,10 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     mesh = MadeMesh("granting")
     admin = mesh.founder("admin")
     peer = mesh.joined("peer", mesh.invite("peer"), admin)
-    desk = Desk(mesh.id)
-    desk.take([*admin.documents(), *peer.documents()])
-    root, papers = node_key(mesh.root), tuple(admin.certificates)
-    stored = StoredMesh(mesh.id, "home", root, "wg0", 51820, admin.wireguard, papers, admin_seed=mesh.admin_seed)
+    ledger = NodeLedger(mesh.id)
+    ledger.take([*admin.documents(), *peer.documents()])
+    root, credentials = node_key(mesh.root), tuple(admin.certificates)
+    stored = StoredMesh(mesh.id, "home", root, "wg0", 51820, admin.wireguard, credentials, admin_seed=mesh.admin_seed)
 
     def started() -> tuple[MemberDirectory, Renewing]:
         directory = MemberDirectory(admin.key, "home")
@@ -115,10 +115,10 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     def offered(renewing: Renewing, now: float) -> bytes | None:
         return renewing.annex_body() if renewing.check(Schedule(now)) else None
 
-    member = desk.members[peer.key]
+    member = ledger.members[peer.key]
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
-    members = m.MembersChanged(mesh.id, 1, desk.members)
+    members = m.MembersChanged(mesh.id, 1, ledger.members)
     directory, renewing = started()
     directory.update(members)
     renewing.update(members, 0.0)

@@ -22,13 +22,13 @@ from smeg.membership.replica import Replica
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.model.members import Members
 from smeg.routing.received_advertisements import AFTER_START
-from tests.builders import QUICK, Desk, MadeMesh, record_of
+from tests.builders import QUICK, MadeMesh, NodeLedger, record_of
 
 MESH = MadeMesh("own annexes")
 NODE = MESH.founder()
-DESK = Desk(MESH.id)
-DESK.take(NODE.documents())
-MEMBER = DESK.members[NODE.key]
+LEDGER = NodeLedger(MESH.id)
+LEDGER.take(NODE.documents())
+MEMBER = LEDGER.members[NODE.key]
 CERTIFIED = MEMBER.certified
 
 

@@ -12,7 +12,7 @@ from smeg.documents.records import OwnRecord, Route
 from smeg.local.record import OwnRecordWriter
 from smeg.local.relay import OwnRelay
 from smeg.schedule import Schedule
-from tests.builders import Desk, MadeMesh, Node, grant, older, record_of
+from tests.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
 
 MESH = MadeMesh("own carrier")
 PEERS = [MESH.founder(f"peer {number}") for number in range(4)]
@@ -25,10 +25,10 @@ class Own:
     """A node's own record, and the `OwnRelay` that keeps it up to date."""
 
     def __init__(self, node: Node, said: OwnRecord | None = None) -> None:
-        desk = Desk(MESH.id)
+        ledger = NodeLedger(MESH.id)
         for each in (*PEERS, CLIENT, NEIGHBOUR):
-            desk.take(each.documents())
-        self.members = desk.members
+            ledger.take(each.documents())
+        self.members = ledger.members
         self.best = self.members.rings.favourites(node.key)
         self.writer = OwnRecordWriter(MESH.id, node.identity, OwnRecord("x"), self.members[node.key].certified)
         if said is not None:

@@ -30,7 +30,7 @@ from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
-from tests.builders import QUICK, Desk, MadeMesh
+from tests.builders import QUICK, MadeMesh, NodeLedger
 
 HOUR = 3600.0
 MESH = MadeMesh("reached")
@@ -67,11 +67,11 @@ def test_the_role_changes_seldom_and_converges_for_any_test_results(said: list[s
 
 
 def members(*nodes: object) -> m.MembersChanged:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in NODES:
         if node in nodes:
-            desk.take(node.documents())
-    return m.MembersChanged(MESH.id, 1, desk.members)
+            ledger.take(node.documents())
+    return m.MembersChanged(MESH.id, 1, ledger.members)
 
 
 class Wire:
@@ -272,9 +272,9 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
     attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, 1.0)]
     assert len(attempts) == AT_ONCE
-    desk = Desk(MESH.id)
-    desk.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
-    backs.update(m.MembersChanged(MESH.id, 2, Members.of(desk.members)))
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
+    backs.update(m.MembersChanged(MESH.id, 2, Members.of(ledger.members)))
     (attempt,) = backs.start_test(asked, 1000.0)
     assert isinstance(attempt, m.DialBack)
     assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"

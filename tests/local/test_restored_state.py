@@ -22,7 +22,7 @@ from smeg.local.core import Mesh
 from smeg.local.settings import Keys, MeshSettings, Origin
 from smeg.model.static_clients import StaticClient, body
 from smeg.model.stored import StoredMesh
-from tests.builders import QUICK, VERIFIER, WALL, Desk, secret
+from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
 
 MESH = "home"
 IDENTITY, CURVE, WIREGUARD = secret("restored"), secret("restored curve"), secret("restored wireguard")
@@ -40,9 +40,9 @@ def record(counter: int, profile: NodeProfile) -> bytes:
 
 
 def known(*records: bytes) -> m.MembersChanged:
-    desk = Desk(STORED.id)
-    desk.take([*STORED.admission, *records])
-    return m.MembersChanged(STORED.id, 1, desk.members, {}, "member")
+    ledger = NodeLedger(STORED.id)
+    ledger.take([*STORED.admission, *records])
+    return m.MembersChanged(STORED.id, 1, ledger.members, {}, "member")
 
 
 def annexes(**bodies: bytes) -> m.AnnexesChanged:

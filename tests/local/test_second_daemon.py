@@ -12,13 +12,13 @@ from smeg.documents.records import OwnRecord
 from smeg.local.record import OwnRecordWriter
 from smeg.local.second_daemon import ALARM_LASTS, CODE, LONGEST, STARTUP_GRACE, SecondDaemon
 from smeg.schedule import Schedule
-from tests.builders import QUICK, Desk, MadeMesh
+from tests.builders import QUICK, MadeMesh, NodeLedger
 
 MESH = MadeMesh("twice")
 NODE = MESH.founder()
-DESK = Desk(MESH.id)
-DESK.take(NODE.documents())
-STANDING = DESK.members[NODE.key].certified
+LEDGER = NodeLedger(MESH.id)
+LEDGER.take(NODE.documents())
+STANDING = LEDGER.members[NODE.key].certified
 
 
 def codes(second: SecondDaemon, now: float) -> list[str]:
@@ -76,36 +76,36 @@ class Elsewhere:
         wanted = OwnRecord("own", gossip=(Endpoint(place, 51800),))
         self.writer = OwnRecordWriter(MESH.id, NODE.identity, wanted, STANDING)
 
-    def say(self, desk: Desk) -> None:
+    def say(self, ledger: NodeLedger) -> None:
         document = self.writer.revise()
         if document is not None:
-            desk.take([document.raw])
+            ledger.take([document.raw])
 
 
 def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
-    desk = Desk(MESH.id)
-    desk.take(NODE.documents())
+    ledger = NodeLedger(MESH.id)
+    ledger.take(NODE.documents())
     one, other = Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")
-    one.writer.adapt_to_members(desk.members)
-    one.say(desk)
-    assert not one.writer.adapt_to_members(desk.members), "that is its own word"
-    assert other.writer.adapt_to_members(desk.members), "newer than what it knows of itself"
-    assert not other.writer.adapt_to_members(desk.members), "once"
-    other.say(desk)
-    assert one.writer.adapt_to_members(desk.members)
-    one.say(desk)
-    assert desk.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
+    one.writer.adapt_to_members(ledger.members)
+    one.say(ledger)
+    assert not one.writer.adapt_to_members(ledger.members), "that is its own word"
+    assert other.writer.adapt_to_members(ledger.members), "newer than what it knows of itself"
+    assert not other.writer.adapt_to_members(ledger.members), "once"
+    other.say(ledger)
+    assert one.writer.adapt_to_members(ledger.members)
+    one.say(ledger)
+    assert ledger.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
 
 
 @given(st.booleans())
 def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool) -> None:
-    desk = Desk(MESH.id)
-    desk.take(NODE.documents())
+    ledger = NodeLedger(MESH.id)
+    ledger.take(NODE.documents())
     both = [Elsewhere("192.0.2.1"), Elsewhere("192.0.2.2")]
     for one in both:
-        one.writer.adapt_to_members(desk.members)
+        one.writer.adapt_to_members(ledger.members)
     for one in both if first else reversed(both):
-        one.say(desk)
+        one.say(ledger)
     assert both[0].writer.counter == both[1].writer.counter
-    assert sorted(one.writer.adapt_to_members(desk.members) for one in both) == [False, True]
+    assert sorted(one.writer.adapt_to_members(ledger.members) for one in both) == [False, True]
     assert sorted(one.writer.has_news() for one in both) == [False, True]

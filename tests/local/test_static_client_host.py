@@ -12,7 +12,7 @@ from smeg.local.static_client_host import keys_to_evict
 from smeg.membership.core import Membership
 from smeg.model.device_evictions import MAX_EVICTED
 from smeg.model.static_clients import LABEL, MAX_STATIC, StaticClient, body, read_body
-from tests.builders import WALL, Desk, MadeMesh
+from tests.builders import WALL, MadeMesh, NodeLedger
 from tests.daemons.simulated import core
 from tests.local.worlds import formed_mesh
 
@@ -23,11 +23,11 @@ EVICTED = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range
 
 
 def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> frozenset[bytes]:
-    desk, directory = Desk(MESH.id), MemberDirectory(PEERS[0].key)
+    ledger, directory = NodeLedger(MESH.id), MemberDirectory(PEERS[0].key)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
-        desk.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
-    directory.update(m.MembersChanged(MESH.id, 1, desk.members))
-    directory.update(m.AnnexesChanged(MESH.id, 1, desk.replica.annexes))
+        ledger.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
+    directory.update(m.MembersChanged(MESH.id, 1, ledger.members))
+    directory.update(m.AnnexesChanged(MESH.id, 1, ledger.replica.annexes))
     return keys_to_evict(directory, MESH.id, frozenset(client.wireguard for client in before), PHONE, WALL)
 
 

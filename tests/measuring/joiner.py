@@ -90,21 +90,21 @@ def found_mesh(founder: Daemon, members: int) -> tuple[str, list[Person]]:
     """Write a mesh with so many members into the state folder of its founder. Returns its id and the other members."""
     store = Store(founder.state, os.urandom)
     own = store.load()
-    papers = MeshDocuments(MESH, own.identity, own.curve, members, int(time.time()), os.urandom)
-    record = papers.record(founder.name, founder.address, papers.credential, own.identity, Role.PEER)
-    documents, others = [*papers.shared, record], []
+    credentials = MeshDocuments(MESH, own.identity, own.curve, members, int(time.time()), os.urandom)
+    record = credentials.record(founder.name, founder.address, credentials.credential, own.identity, Role.PEER)
+    documents, others = [*credentials.shared, record], []
     for number in range(members - 1):
         identity, curve, wireguard = (new_secret(os.urandom) for _ in range(3))
         address = f"127.80.{number >> 8}.{number & 0xFF}"
         person = Person(node_key(identity), curve, address)
         keys = x25519_public(wireguard), x25519_public(curve)
-        certificate, credential = papers.admit(person.key, *keys, Role.PEER)
-        record = papers.record(f"m{number}", address, credential.hash, identity, Role.PEER)
+        certificate, credential = credentials.admit(person.key, *keys, Role.PEER)
+        record = credentials.record(f"m{number}", address, credential.hash, identity, Role.PEER)
         documents += [certificate.raw, credential.raw, record]
         others.append(person)
-    store.save_mesh(replace(papers.mesh, documents=tuple(documents)))
+    store.save_mesh(replace(credentials.mesh, documents=tuple(documents)))
     store.close()
-    return papers.mesh.id, others
+    return credentials.mesh.id, others
 
 
 def measure(members: int) -> Iterator[tuple[str, str]]:

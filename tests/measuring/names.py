@@ -39,19 +39,19 @@ FIGURES = ("Queries per second", "Queries lost", "Average Latency (s)", "Respons
 def serve(count: int, ready: Connection) -> None:
     """Run the server, until the process is ended. Sends its port as soon as it can be asked."""
     identity, curve = new_secret(os.urandom), new_secret(os.urandom)
-    papers = MeshDocuments(MESH, identity, curve, count, wall := int(time.time()), os.urandom)
-    documents = list(papers.shared)
+    credentials = MeshDocuments(MESH, identity, curve, count, wall := int(time.time()), os.urandom)
+    documents = list(credentials.shared)
     for number in range(count):
         own, wireguard, curve = (new_secret(os.urandom) for _ in range(3))
         public = x25519_public(wireguard), x25519_public(curve)
-        certificate, credential = papers.admit(node_key(own), *public, Role.PEER)
-        record = papers.record(f"node-{number}", "192.0.2.1", credential.hash, own, Role.PEER)
+        certificate, credential = credentials.admit(node_key(own), *public, Role.PEER)
+        record = credentials.record(f"node-{number}", "192.0.2.1", credential.hash, own, Role.PEER)
         documents += [certificate.raw, credential.raw, record]
-    ledger = Ledger(papers.mesh.id, Verifier())
+    ledger = Ledger(credentials.mesh.id, Verifier())
     ledger.take(documents, wall)
     zone = Zone([HERE], lambda: 0)
-    zone.update(m.MeshStarted(papers.mesh.id, MESH, "", ""))
-    zone.update(m.MembersChanged(papers.mesh.id, 1, ledger.roster.members))
+    zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
+    zone.update(m.MembersChanged(credentials.mesh.id, 1, ledger.roster.members))
     responder, server = Responder(zone), DnsServer(HERE, 0)
     ready.send(server.port)
     while True:

@@ -17,7 +17,7 @@ from smeg.documents.removes import admin_change_key, admin_fields, invite_fields
 from smeg.documents.signing import Kind, encode, seal
 from smeg.membership.replica import Replica
 from smeg.membership.roster import Roster, Verdict
-from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh, remove_of
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, remove_of
 
 MESH = MadeMesh("admins")
 FOUNDER, VICTIM = MESH.founder(), MESH.founder("victim")
@@ -48,8 +48,8 @@ def appoints(about: MadeMesh) -> list[bytes]:
     return [ROOT.raw, seal_admin_change(MESH.id, certificate(about), ROOT, MESH.root, appoints=True).raw]
 
 
-def admins(desk: Desk) -> list[bytes]:
-    return [admin.key for admin in desk.roster.admins()]
+def admins(ledger: NodeLedger) -> list[bytes]:
+    return [admin.key for admin in ledger.roster.admins()]
 
 
 def keys(*found: MadeMesh) -> list[bytes]:
@@ -71,51 +71,51 @@ STATEMENTS = [
 
 
 def test_a_new_admin_is_known_to_all_and_may_invite_and_evict() -> None:
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), *VICTIM.documents()])
-    desk.take(appoints(SECOND))
-    assert admins(desk) == keys(FIRST, SECOND)
-    desk.take([*GUESTS[1].documents(), EVICTS[1].raw])
-    assert set(desk.members) == {FOUNDER.key, GUESTS[1].key}
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
+    ledger.take(appoints(SECOND))
+    assert admins(ledger) == keys(FIRST, SECOND)
+    ledger.take([*GUESTS[1].documents(), EVICTS[1].raw])
+    assert set(ledger.members) == {FOUNDER.key, GUESTS[1].key}
 
 
 @pytest.mark.parametrize("order", list(permutations(range(4))))
 def test_nothing_counts_that_a_removed_admin_signs_but_what_the_remover_lets_stand(order: tuple[int, ...]) -> None:
     stays = SECOND.joined("stays", earlier := SECOND.invite("earlier"), FOUNDER)
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), *VICTIM.documents()])
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
     said = stays.documents(), GUESTS[1].documents(), [SECOND.admin.raw, EVICTS[1].raw]
     said = *said, ends(None, SECOND, earlier.document.hash)
     for at in order:
-        desk.take(said[at])
-    assert set(desk.members) == {FOUNDER.key, VICTIM.key, stays.key}
-    assert desk.roster.verdict(GUESTS[1].key, WALL) is Verdict.ORPHANED
-    assert admins(desk) == keys(FIRST)
+        ledger.take(said[at])
+    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, stays.key}
+    assert ledger.roster.verdict(GUESTS[1].key, WALL) is Verdict.ORPHANED
+    assert admins(ledger) == keys(FIRST)
 
 
 def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_key_says_otherwise() -> None:
     for order in permutations([ends(FIRST, SECOND), ends(SECOND, FIRST, FOUNDER.credential)]):
-        desk = Desk(MESH.id)
-        desk.take(FOUNDER.documents())
+        ledger = NodeLedger(MESH.id)
+        ledger.take(FOUNDER.documents())
         for said in order:
-            desk.take(said)
-        assert admins(desk) == keys(FIRST)
-        desk.take(ends(None, FIRST, FOUNDER.credential))
-        assert admins(desk) == keys(SECOND), "what the first one said afterwards does not count"
+            ledger.take(said)
+        assert admins(ledger) == keys(FIRST)
+        ledger.take(ends(None, FIRST, FOUNDER.credential))
+        assert admins(ledger) == keys(SECOND), "what the first one said afterwards does not count"
 
 
 def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -> None:
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
-    desk.take([EVICTS[2].raw])
-    assert VICTIM.key not in desk.members
-    desk.take(ends(SECOND, THIRD))
-    assert VICTIM.key in desk.members
-    on_disk = [*desk.everything(), EVICTS[2].raw]
-    desk.take(ends(None, SECOND))
-    assert VICTIM.key not in desk.members
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
+    ledger.take([EVICTS[2].raw])
+    assert VICTIM.key not in ledger.members
+    ledger.take(ends(SECOND, THIRD))
+    assert VICTIM.key in ledger.members
+    on_disk = [*ledger.everything(), EVICTS[2].raw]
+    ledger.take(ends(None, SECOND))
+    assert VICTIM.key not in ledger.members
 
-    again = Desk(MESH.id)
+    again = NodeLedger(MESH.id)
     again.take([*on_disk, *ends(None, SECOND)])
     assert VICTIM.key not in again.members
 
@@ -127,11 +127,11 @@ def test_a_lasting_evict_counts_again_when_its_admin_does_whenever_it_came() -> 
         ends(None, THIRD),
     )
     for order in permutations([evict, end, end_of_end]):
-        desk = Desk(MESH.id)
-        desk.take([*FOUNDER.documents(), *VICTIM.documents()])
+        ledger = NodeLedger(MESH.id)
+        ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
         for documents in order:
-            desk.take(documents)
-        assert set(desk.members) == {FOUNDER.key}
+            ledger.take(documents)
+        assert set(ledger.members) == {FOUNDER.key}
 
 
 def test_an_evict_counts_again_when_its_admin_does() -> None:
@@ -158,36 +158,36 @@ def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_f
 
 def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:
     """Otherwise a node that has never heard of the evict would compare its replica with this one again and again."""
-    desks = Desk(MESH.id), Desk(MESH.id)
-    for desk, heard in zip(desks, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
-        desk.take([*FOUNDER.documents(), *heard])
-        desk.take(ends(None, SECOND))
-    one, other = (desk.replica for desk in desks)
+    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
+    for ledger, heard in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
+        ledger.take([*FOUNDER.documents(), *heard])
+        ledger.take(ends(None, SECOND))
+    one, other = (ledger.replica for ledger in ledgers)
     assert list(one) == list(other)
     assert one.digest.of() == other.digest.of()
 
 
 def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
     for evict in (SECOND.evict(VICTIM, serial=serial) for serial in (1, 2, 3)):
-        desk = Desk(MESH.id)
-        desk.take([*FOUNDER.documents(), *VICTIM.documents(), EVICTS[0].raw, SECOND.admin.raw, evict.raw])
-        desk.take(ends(None, SECOND))
-        assert VICTIM.key not in desk.members
+        ledger = NodeLedger(MESH.id)
+        ledger.take([*FOUNDER.documents(), *VICTIM.documents(), EVICTS[0].raw, SECOND.admin.raw, evict.raw])
+        ledger.take(ends(None, SECOND))
+        assert VICTIM.key not in ledger.members
 
 
 def test_no_admin_can_replace_or_forge_what_another_says_about_admins() -> None:
     _, change = ends(FIRST, SECOND)
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
-    known = desk.replica.admin_changes
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
+    known = ledger.replica.admin_changes
     assert [remove.raw for remove in known.values()] == [change]
     forged = seal_admin_change(MESH.id, certificate(SECOND), FIRST.admin, THIRD.admin_seed, WALL + 1)
     (place,) = known
     stand_in = seal_evict(MESH.id, place, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
-    desk.take([forged.raw, stand_in.raw])
-    assert desk.replica.admin_changes is known
-    assert desk.replica.admin_documents == known
-    assert admins(desk) == keys(FIRST, THIRD)
+    ledger.take([forged.raw, stand_in.raw])
+    assert ledger.replica.admin_changes is known
+    assert ledger.replica.admin_documents == known
+    assert admins(ledger) == keys(FIRST, THIRD)
 
 
 def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> None:
@@ -197,26 +197,26 @@ def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> Non
     fields = {"evicted": encode(VICTIM.key), **admin_fields(evict.node, 99, SECOND.admin)}
     forged = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
     for documents in permutations([evict.raw, plain.raw, forged.raw]):
-        desk = Desk(MESH.id)
-        desk.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
+        ledger = NodeLedger(MESH.id)
+        ledger.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
         for raw in documents:
-            desk.take([raw])
-        assert dict(desk.replica.admin_documents) == {evict.node: evict}
-        assert set(desk.members) == {FOUNDER.key}
+            ledger.take([raw])
+        assert dict(ledger.replica.admin_documents) == {evict.node: evict}
+        assert set(ledger.members) == {FOUNDER.key}
 
 
 @QUICK
 @given(st.lists(st.sampled_from(range(len(STATEMENTS))), max_size=40), st.randoms(use_true_random=False))
 def test_replicas_agree_on_admins_and_members_whatever_the_order(order: list[int], random: object) -> None:
-    desks = Desk(MESH.id), Desk(MESH.id)
-    for desk in desks:
+    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
+    for ledger in ledgers:
         for at in order:
-            desk.take(STATEMENTS[at])
+            ledger.take(STATEMENTS[at])
         random.shuffle(order)
     for _ in range(3):
-        desks[0].take(desks[1].everything())
-        desks[1].take(desks[0].everything())
-    one, other = desks
+        ledgers[0].take(ledgers[1].everything())
+        ledgers[1].take(ledgers[0].everything())
+    one, other = ledgers
     assert one.replica == other.replica
     assert one.replica.digest.of() == other.replica.digest.of()
     assert admins(one) == admins(other)
@@ -234,13 +234,13 @@ def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int
         MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others]
     )
     assert len(documents) == 3
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), *stays.documents(), *GUESTS[1].documents()])
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), *stays.documents(), *GUESTS[1].documents()])
     for at in order:
-        assert set(desk.members) == {FOUNDER.key, stays.key, GUESTS[1].key}, "it counts when it is whole"
-        desk.take([ROOT.raw, documents[at].raw])
-    assert set(desk.members) == {FOUNDER.key, stays.key}
-    assert admins(desk) == keys(FIRST)
+        assert set(ledger.members) == {FOUNDER.key, stays.key, GUESTS[1].key}, "it counts when it is whole"
+        ledger.take([ROOT.raw, documents[at].raw])
+    assert set(ledger.members) == {FOUNDER.key, stays.key}
+    assert admins(ledger) == keys(FIRST)
 
 
 @pytest.mark.parametrize("appointing", [False, True])
@@ -252,10 +252,10 @@ def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: boo
     fields |= {"admin": encode(SECOND.admin.raw), "appoints": appointing, "evicted": encode(VICTIM.key)}
     fields |= invite_fields(invite.document.hash, closed=True)
     change = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
-    desk = Desk(MESH.id)
-    desk.take([*FOUNDER.documents(), *VICTIM.documents(), *GUESTS[0].documents()])
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *GUESTS[0].documents()])
     steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
     for documents in reversed(steps) if removed_first else steps:
-        desk.take(documents)
-    assert change.raw in [each.raw for each in desk.replica.admin_changes.values()], "as on older nodes"
-    assert set(desk.members) == {FOUNDER.key, VICTIM.key, GUESTS[0].key}
+        ledger.take(documents)
+    assert change.raw in [each.raw for each in ledger.replica.admin_changes.values()], "as on older nodes"
+    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, GUESTS[0].key}

@@ -14,7 +14,7 @@ from smeg.documents.keys import Secret, possession, x25519_public
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
-from tests.builders import DAY, VERIFIER, WALL, Desk, Invite, MadeMesh, Node, grant, secret
+from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
 
 MESH = MadeMesh("admission")
 FOUNDER = MESH.founder()
@@ -47,8 +47,8 @@ class Guest:
         return [MESH.admin.raw, self.invite.document.raw, raw], proof, x25519_public(self.keys.curve)
 
 
-def desk() -> Desk:
-    made = Desk(MESH.id)
+def ledger() -> NodeLedger:
+    made = NodeLedger(MESH.id)
     for node in (FOUNDER, PEER, CLIENT):
         made.take(node.documents())
     return made
@@ -60,8 +60,8 @@ def code(admission: Admission, documents: list[bytes], proof: bytes, curve: byte
     return refused.value.problem.code
 
 
-def refusal(guest: Guest, made: Desk | None = None, wall: int = WALL) -> str:
-    made = made or desk()
+def refusal(guest: Guest, made: NodeLedger | None = None, wall: int = WALL) -> str:
+    made = made or ledger()
     before = made.everything()
     found = code(made.admission(guest.host, wall), *guest.request())
     assert set(made.everything()) - set(before) <= {guest.invite.document.raw}
@@ -69,47 +69,47 @@ def refusal(guest: Guest, made: Desk | None = None, wall: int = WALL) -> str:
 
 
 def test_a_guest_with_a_token_is_let_in_and_every_member_can_check_it() -> None:
-    made, guest = desk(), Guest()
+    made, guest = ledger(), Guest()
     standing = made.admission(FOUNDER).countersign(*guest.request())
     assert (standing.node, standing.countersigner) == (guest.keys.key, FOUNDER.key)
-    joined = replace(guest.keys, papers=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
-    other = desk()
+    joined = replace(guest.keys, credentials=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
+    other = ledger()
     other.take([*made.chain.ancestry([standing.credential]), joined.record(1).raw])
     assert guest.keys.key in other.members
 
 
 def test_asking_twice_gets_the_same_answer_and_costs_no_use() -> None:
-    made, guest = desk(), Guest()
+    made, guest = ledger(), Guest()
     first = made.admission(FOUNDER).countersign(*guest.request())
     assert made.admission(FOUNDER).countersign(*guest.request()) is first
     assert made.admission(FOUNDER, WALL + 2 * DAY).countersign(*guest.request()) is first
 
 
 def test_a_node_that_lost_everything_comes_back_with_its_token_and_its_key() -> None:
-    made = desk()
+    made = ledger()
     made.admission(FOUNDER).countersign(*Guest(serial=1).request())
     assert made.admission(FOUNDER).countersign(*Guest(serial=2).request()).serial == 2
 
 
-def used_up(made: Desk) -> None:
+def used_up(made: NodeLedger) -> None:
     made.admission(FOUNDER).countersign(*Guest("first").request())
 
 
-def evicted(made: Desk) -> None:
+def evicted(made: NodeLedger) -> None:
     made.take([MESH.evict(MESH._bare("guest", 1)).raw])
 
 
-def left(made: Desk) -> None:
+def left(made: NodeLedger) -> None:
     stay = MESH.joined("guest", MESH.invite("earlier"), FOUNDER, serial=2)
     made.take([*stay.documents(), stay.leave(5).raw])
 
 
-def revoked(made: Desk) -> None:
+def revoked(made: NodeLedger) -> None:
     user = MESH.joined("user", INVITE, FOUNDER)
     made.take([*user.documents(), MESH.evict(user).raw])
 
 
-def taken(made: Desk) -> None:
+def taken(made: NodeLedger) -> None:
     """Another node has the guest's WireGuard key."""
     keys = MESH._bare("guest", 1)
     thief = MESH.founder("thief")
@@ -122,7 +122,7 @@ def taken(made: Desk) -> None:
         1,
         grant(),
     )
-    thief = replace(thief, papers=(MESH.admin, certificate))
+    thief = replace(thief, credentials=(MESH.admin, certificate))
     made.take(thief.documents())
 
 
@@ -136,8 +136,10 @@ def taken(made: Desk) -> None:
         (taken, "key-taken"),
     ],
 )
-def test_a_request_is_refused_because_of_the_state_of_the_mesh(prepare: Callable[[Desk], None], expected: str) -> None:
-    made = desk()
+def test_a_request_is_refused_because_of_the_state_of_the_mesh(
+    prepare: Callable[[NodeLedger], None], expected: str
+) -> None:
+    made = ledger()
     prepare(made)
     assert refusal(Guest(), made) == expected
 
@@ -168,20 +170,20 @@ def test_a_request_is_refused_because_of_its_own_documents(guest: Guest, wall: i
 
 
 def test_the_last_second_of_a_token_still_counts() -> None:
-    made = desk()
+    made = ledger()
     assert made.admission(FOUNDER, WALL + DAY).countersign(*Guest().request())
 
 
 def test_an_altered_token_lets_nobody_in() -> None:
     raw = INVITE.document.raw.replace(b'"uses":1,', b'"uses":9,')
-    forged = replace(INVITE.document, raw=raw, hash=desk().verifier.read(raw).document.hash)
+    forged = replace(INVITE.document, raw=raw, hash=ledger().verifier.read(raw).document.hash)
     guest = Guest(invite=Invite(forged, INVITE.seed))
     assert refusal(guest) == "bad-signature"
 
 
 def test_a_guest_has_to_hold_the_keys_that_it_names() -> None:
     documents, proof, curve = Guest().request()
-    admission = desk().admission(FOUNDER)
+    admission = ledger().admission(FOUNDER)
     assert code(admission, documents, proof, bytes(32)) == "key-mismatch"
     assert code(admission, documents, bytes(32), curve) == "no-possession"
     assert code(admission, documents, Guest(host=PEER).request()[1], curve) == "no-possession"
@@ -190,7 +192,7 @@ def test_a_guest_has_to_hold_the_keys_that_it_names() -> None:
 
 def test_a_request_without_its_parts_is_malformed() -> None:
     documents, proof, curve = Guest().request()
-    admission = desk().admission(FOUNDER)
+    admission = ledger().admission(FOUNDER)
     assert code(admission, documents[:2], proof, curve) == "malformed"
     assert code(admission, [], proof, curve) == "malformed"
     assert code(admission, [*documents, FOUNDER.record().raw], proof, curve) == "malformed"
@@ -199,7 +201,7 @@ def test_a_request_without_its_parts_is_malformed() -> None:
 
 
 def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
-    made = desk()
+    made = ledger()
     made.admission(FOUNDER).countersign(*Guest().request())
     evicted(made)
     assert refusal(Guest(), made) == "evicted"
@@ -208,7 +210,7 @@ def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
 def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
     stays = [MESH.joined("guest", MESH.invite(f"stay {serial}"), FOUNDER, serial) for serial in (1, 4, 2)]
     for order in permutations(MESH.lasting_evict(stay).raw for stay in stays):
-        made = desk()
+        made = ledger()
         made.take([MESH.admin.raw, *order])
         with pytest.raises(MembershipEnded) as refused:
             made.admission(FOUNDER).countersign(*Guest(serial=3).request())
@@ -216,27 +218,27 @@ def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
 
 
 def test_an_evicted_node_with_a_new_token_and_certificate_is_welcome() -> None:
-    made = desk()
+    made = ledger()
     evicted(made)
     guest = Guest(invite=MESH.invite("new"), serial=2)
     assert made.admission(FOUNDER).countersign(*guest.request()).serial == 2
 
 
 def test_a_node_that_left_may_come_back_within_the_same_second() -> None:
-    made = desk()
+    made = ledger()
     left(made)
     assert made.admission(FOUNDER).countersign(*Guest(serial=2).request()).serial == 2
 
 
 def test_an_evicted_or_departed_peer_lets_nobody_in() -> None:
     for document in (MESH.evict(PEER), PEER.leave(5)):
-        made = desk()
+        made = ledger()
         made.take([document.raw])
         assert refusal(Guest(host=PEER), made) == "not-a-member"
 
 
 def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_guest_says_a_word() -> None:
-    made = desk()
+    made = ledger()
     made.admission(FOUNDER).countersign(*Guest("first").request())
     assert Guest("first").keys.key not in made.members
     assert refusal(Guest("second"), made) == "token-used"
@@ -244,19 +246,19 @@ def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_guest_says
 
 def test_certificates_that_came_with_a_request_are_told_with_what_is_taken_in_next() -> None:
     """Otherwise they would be missing on disk when another node that joined with the same invitation is read back."""
-    made, late = desk(), MESH.invite("late", deadline=WALL - 1)
+    made, late = ledger(), MESH.invite("late", deadline=WALL - 1)
     assert refusal(Guest(invite=late), made) == "token-expired"
     assert made.take([]).certificates == [late.document.raw]
     assert made.take([]).certificates == []
 
 
 def test_two_sides_of_a_partition_may_overdraw_and_then_nobody_is_in() -> None:
-    sides = [desk(), desk()]
+    sides = [ledger(), ledger()]
     joined: list[list[bytes]] = []
     for made, label, host in zip(sides, ("first", "second"), (FOUNDER, PEER), strict=True):
         guest = Guest(label, host=host)
         standing = made.admission(host).countersign(*guest.request())
-        node = replace(guest.keys, papers=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
+        node = replace(guest.keys, credentials=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
         joined.append([*made.chain.ancestry([standing.credential]), node.record(1).raw])
         made.take(joined[-1])
         assert node.key in made.members
@@ -282,11 +284,11 @@ def test_a_proof_of_other_keys_is_refused_although_the_guest_holds_its_own() -> 
     certificate = new_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
     (admin, invite, _), _, curve = guest.request()
     proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
-    assert code(desk().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
+    assert code(ledger().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
 
 
 def test_a_token_of_a_removed_admin_lets_nobody_in() -> None:
-    made, root = desk(), root_certificate(MESH.root)
+    made, root = ledger(), root_certificate(MESH.root)
     about = VERIFIER.read(MESH.admin.raw)
     assert isinstance(about, AdminCertificate)
     stays = [FOUNDER.credential[:8], *(node.invite.document.hash[:8] for node in (PEER, CLIENT) if node.invite)]

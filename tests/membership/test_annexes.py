@@ -17,7 +17,7 @@ from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
 from smeg.membership.intake import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
-from tests.builders import QUICK, WALL, Desk, MadeMesh, Node, annex_of, record_of, remove_of
+from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
 
 MESH = MadeMesh("annexes")
@@ -160,13 +160,13 @@ def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
 # Intake.
 
 
-def desk() -> Desk:
-    made = Desk(MESH.id)
+def ledger() -> NodeLedger:
+    made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(), *AUTHOR.documents()])
     return made
 
 
-def refused(made: Desk, *documents: bytes, now: float | None = None) -> dict[str, int]:
+def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> dict[str, int]:
     digest = made.replica.digest.of()
     made.ledger.take(documents, WALL, now)
     assert made.replica.digest.of() == digest
@@ -174,7 +174,7 @@ def refused(made: Desk, *documents: bytes, now: float | None = None) -> dict[str
 
 
 def test_an_annex_counts_and_tells_what_it_replaces() -> None:
-    made = desk()
+    made = ledger()
     first, second = AUTHOR.annex("x", 2), AUTHOR.annex("x", 3, b"more")
     taken = made.take([first.raw])
     assert [annex.raw for annex in taken.annexes] == [first.raw]
@@ -187,15 +187,15 @@ def test_an_annex_counts_and_tells_what_it_replaces() -> None:
 
 def test_an_annex_that_its_node_did_not_sign_is_refused() -> None:
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"said", FOUNDER.identity)
-    assert refused(desk(), forged.raw) == {"bad-signature": 1}
+    assert refused(ledger(), forged.raw) == {"bad-signature": 1}
 
 
 def test_an_annex_of_another_mesh_is_refused() -> None:
-    assert refused(desk(), MadeMesh("elsewhere").founder().annex("x").raw) == {"wrong-mesh": 1}
+    assert refused(ledger(), MadeMesh("elsewhere").founder().annex("x").raw) == {"wrong-mesh": 1}
 
 
 def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
-    made = Desk(MESH.id)
+    made = NodeLedger(MESH.id)
     annex = AUTHOR.annex("x")
     taken = made.take([annex.raw])
     assert (taken.annexes, taken.waiting) == ([], [annex.raw])
@@ -204,7 +204,7 @@ def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
 
 
 def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> None:
-    made = desk()
+    made = ledger()
     assert refused(made, AUTHOR.annex("x", MAX_AHEAD + 2).raw) == {"counter-step": 1}
     assert made.take([AUTHOR.annex("x", MAX_AHEAD + 1).raw]).annexes, "a step may be as large as that"
     made.take([AUTHOR.record(MAX_AHEAD + 2).raw])
@@ -215,14 +215,14 @@ def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> Non
 def test_two_annexes_with_one_counter_are_reported_once_and_the_lower_hash_wins_in_any_order() -> None:
     twins = [AUTHOR.annex("x", 5), AUTHOR.annex("x", 5, b"twin")]
     for order in (twins, twins[::-1]):
-        made = desk()
+        made = ledger()
         alarms = [problem.code for document in (*order, *order) for problem in made.take([document.raw]).alarms]
         assert alarms == ["double-counter"]
         assert [annex.hash for annex in made.replica.sorted_annexes(AUTHOR.key)] == [min(twin.hash for twin in twins)]
 
 
 def test_annexes_below_a_new_floor_are_obsolete() -> None:
-    made = desk()
+    made = ledger()
     old = [AUTHOR.annex("a", 2), AUTHOR.annex("b", 3)]
     new = AUTHOR.annex("a", 5)
     made.take([document.raw for document in (*old, new)])
@@ -232,7 +232,7 @@ def test_annexes_below_a_new_floor_are_obsolete() -> None:
 
 
 def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_author_nor_others() -> None:
-    made = desk()
+    made = ledger()
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]
     for raw in flood:
         made.ledger.take([raw], WALL, 1.0)
@@ -244,7 +244,7 @@ def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_au
 
 
 def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
-    made = desk()
+    made = ledger()
     flood = [AUTHOR.annex("x", counter, bytes(5500)).raw for counter in range(2, 40)]
     made.ledger.take([flood[0]], WALL, 1.0)
     made.intake._annex_bytes = Allowances(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
@@ -258,7 +258,7 @@ def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
 @pytest.mark.parametrize("evicted", [True, False])
 @pytest.mark.parametrize("order", [1, -1])
 def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bool) -> None:
-    made = desk()
+    made = ledger()
     remove = MESH.evict(AUTHOR) if evicted else AUTHOR.leave(9)
     documents = [AUTHOR.annex("x", 2), AUTHOR.annex("y", 3), remove]
     obsolete: list[bytes] = []
@@ -266,17 +266,17 @@ def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bo
         obsolete += made.take([document.raw]).obsolete
     assert AUTHOR.key not in made.replica.annexes
     assert set(obsolete) == ({documents[0].hash, documents[1].hash} if order == 1 else set())
-    assert made.replica.digest.of() == desk_with(remove).replica.digest.of()
+    assert made.replica.digest.of() == ledger_with(remove).replica.digest.of()
 
 
-def desk_with(remove: Document) -> Desk:
-    made = desk()
+def ledger_with(remove: Document) -> NodeLedger:
+    made = ledger()
     made.take([remove.raw])
     return made
 
 
 def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
-    made = desk_with(MESH.evict(AUTHOR))
+    made = ledger_with(MESH.evict(AUTHOR))
     again = MESH.joined("author", MESH.invite("again"), FOUNDER, serial=2)
     made.take([*again.certificates, again.record(5, OwnRecord("author", floor=5)).raw])
     made.take([AUTHOR.annex("x", 2).raw, AUTHOR.annex("x", 6).raw])
@@ -284,7 +284,7 @@ def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
 
 
 def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
-    made = desk()
+    made = ledger()
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"said", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):
         made.ledger.take([forged], WALL, 1.0)
@@ -292,7 +292,7 @@ def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
 
 
 def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk_of_the_rest() -> None:
-    made = desk()
+    made = ledger()
     documents = [AUTHOR.annex(f"label {counter}", counter) for counter in range(2, 20)]
     taken = made.take([document.raw for document in documents])
     kept = [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)]
@@ -304,16 +304,16 @@ def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk
 @given(st.lists(st.sampled_from(everything()), max_size=50), st.integers(1, 7))
 def test_the_stored_annexes_restore_the_same_replica(order: list[Statement], portion: int) -> None:
     """It is enough to store the documents that are reported as new, without those that are reported as obsolete."""
-    made, disk = Desk(MESH.id), dict[bytes, bytes]()
-    papers = [raw for node in NODES for raw in node.certificates]
+    made, disk = NodeLedger(MESH.id), dict[bytes, bytes]()
+    credentials = [raw for node in NODES for raw in node.certificates]
     for at in range(0, len(order), portion):
-        taken = made.take([*papers, *(said.raw for said in order[at : at + portion])])
+        taken = made.take([*credentials, *(said.raw for said in order[at : at + portion])])
         for obsolete in taken.obsolete:
             disk.pop(obsolete, None)
         new = [said.raw for found in taken.changed.values() for said in found]
         new += [*taken.certificates, *(annex.raw for annex in taken.annexes)]
         disk.update((read(raw).hash, raw) for raw in new)
-    again = Desk(MESH.id)
+    again = NodeLedger(MESH.id)
     again.take(sorted(disk.values()))
     assert again.replica == made.replica
     assert sorted(disk.values()) == sorted(made.everything())

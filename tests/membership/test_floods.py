@@ -12,7 +12,7 @@ from smeg.documents.verifier import Verifier
 from smeg.membership.chain import USES_SLACK
 from smeg.membership.intake import RECORDS_BURST
 from smeg.membership.roster import Verdict
-from tests.builders import WALL, Desk, MadeMesh, Node
+from tests.builders import WALL, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("flood")
 FOUNDER = MESH.founder()
@@ -29,72 +29,72 @@ def users() -> tuple[Node, ...]:
     return tuple(found[1:])
 
 
-def exchanged(*desks: Desk) -> None:
+def exchanged(*ledgers: NodeLedger) -> None:
     for _ in range(4):
-        for desk in desks:
-            for other in desks:
-                if other is not desk:
-                    desk.take(other.everything())
+        for ledger in ledgers:
+            for other in ledgers:
+                if other is not ledger:
+                    ledger.take(other.everything())
 
 
 @pytest.mark.parametrize("confirmed", [False, True])
 @pytest.mark.parametrize("seed", range(3))
 def test_replicas_keep_the_same_users_whatever_they_heard_first(seed: int, confirmed: bool) -> None:
     random = Random(seed)
-    desks = Desk(MESH.id), Desk(MESH.id), Desk(MESH.id)
+    ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
     some = users()[5], users()[-1]
-    for desk in desks:
-        desk.take(FOUNDER.documents())
+    for ledger in ledgers:
+        ledger.take(FOUNDER.documents())
         known = random.sample(users(), len(users()) - random.randint(0, 5))
         for node in known:
-            desk.take(node.documents())
+            ledger.take(node.documents())
         if confirmed:
-            desk.take([document.raw for document in MESH.confirm(some)])
-            desk.take(raw for node in some for raw in node.documents())
-    exchanged(*desks)
-    first, *others = desks
-    assert all(desk.replica == first.replica and desk.members == first.members for desk in others)
-    assert all(desk.replica.digest.of() == first.replica.digest.of() for desk in others)
+            ledger.take([document.raw for document in MESH.confirm(some)])
+            ledger.take(raw for node in some for raw in node.documents())
+    exchanged(*ledgers)
+    first, *others = ledgers
+    assert all(ledger.replica == first.replica and ledger.members == first.members for ledger in others)
+    assert all(ledger.replica.digest.of() == first.replica.digest.of() for ledger in others)
     assert len(first.replica.records) <= 1 + MOST + len(some)
     if confirmed:
         assert all(first.roster.verdict(node.key, WALL) is Verdict.MEMBER for node in some)
 
 
 def test_the_earliest_users_of_a_flooded_token_stay() -> None:
-    invite, desk = MESH.invite("another"), Desk(MESH.id)
+    invite, ledger = MESH.invite("another"), NodeLedger(MESH.id)
     nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number) for number in range(MOST + 5)]
     for node in nodes[::-1]:
-        desk.take(node.documents())
-    assert set(desk.replica.records) == {node.key for node in nodes[:MOST]}
-    anew = Desk(MESH.id)
-    anew.take(desk.everything())
-    assert anew.replica == desk.replica
+        ledger.take(node.documents())
+    assert set(ledger.replica.records) == {node.key for node in nodes[:MOST]}
+    anew = NodeLedger(MESH.id)
+    anew.take(ledger.everything())
+    assert anew.replica == ledger.replica
 
 
 def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified() -> None:
-    desk = Desk(MESH.id, Verifier())
-    desk.take(FOUNDER.documents())
+    ledger = NodeLedger(MESH.id, Verifier())
+    ledger.take(FOUNDER.documents())
     records = [FOUNDER.record(counter).raw for counter in range(2, 400)]
     annexes = [FOUNDER.annex("x", counter).raw for counter in range(2, 1002)]
     for documents in (records, annexes):
-        verified = desk.verifier.verified
+        verified = ledger.verifier.verified
         for _ in range(2):
-            desk.take(documents)
-        assert desk.verifier.verified == verified + 1
-    assert desk.replica.records[FOUNDER.key].document.raw == records[-1]
-    assert [annex.raw for annex in desk.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
+            ledger.take(documents)
+        assert ledger.verifier.verified == verified + 1
+    assert ledger.replica.records[FOUNDER.key].document.raw == records[-1]
+    assert [annex.raw for annex in ledger.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
 
 
 def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_not() -> None:
-    desk, victim = Desk(MESH.id), MESH.founder("victim")
+    ledger, victim = NodeLedger(MESH.id), MESH.founder("victim")
     for node in (FOUNDER, victim):
-        desk.take(node.documents())
+        ledger.take(node.documents())
     for counter in range(2, 60):
         raw = victim.record(counter).raw
         forged = raw[:40] + bytes([raw[40] ^ 1]) + raw[41:]
-        assert desk.intake.take([forged], 0.0).changed == {}
-    assert desk.intake.take([victim.record(60).raw], 0.0).changed, "forgeries in its name do not count"
-    taken = [counter for counter in range(2, 100) if desk.intake.take([FOUNDER.record(counter).raw], 0.0).changed]
+        assert ledger.intake.take([forged], 0.0).changed == {}
+    assert ledger.intake.take([victim.record(60).raw], 0.0).changed, "forgeries in its name do not count"
+    taken = [counter for counter in range(2, 100) if ledger.intake.take([FOUNDER.record(counter).raw], 0.0).changed]
     assert len(taken) == RECORDS_BURST
-    assert desk.intake.take([victim.record(61).raw], 0.0).changed, "others are not slowed down"
-    assert desk.intake.take([FOUNDER.record(100).raw], 1.0).changed, "it may go on later"
+    assert ledger.intake.take([victim.record(61).raw], 0.0).changed, "others are not slowed down"
+    assert ledger.intake.take([FOUNDER.record(100).raw], 1.0).changed, "it may go on later"

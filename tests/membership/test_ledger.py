@@ -13,21 +13,22 @@ from smeg.membership.intake import MAX_AUTHORS
 from smeg.membership.ledger import Ledger
 from smeg.membership.roster import Roster
 from smeg.wire import MAX_PAYLOAD, unpack
-from tests.builders import DAY, QUICK, VERIFIER, WALL, Desk, MadeMesh, grant, universe
+from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
+from tests.membership.universe import universe
 
 MESH = MadeMesh("ledger")
 FOUNDER = MESH.founder()
 ORDERS = st.lists(st.sampled_from(range(len(universe().statements))), max_size=25)
 
 
-def taken(made: Desk, order: Iterable[int]) -> Desk:
+def taken(made: NodeLedger, order: Iterable[int]) -> NodeLedger:
     for index in order:
-        document, papers = universe().statements[index]
-        made.take([*papers, document.raw])
+        document, credentials = universe().statements[index]
+        made.take([*credentials, document.raw])
     return made
 
 
-def same(one: Desk, other: Desk) -> None:
+def same(one: NodeLedger, other: NodeLedger) -> None:
     """Check that two ledgers give the same answer to every question."""
     assert one.replica == other.replica
     assert list(one.replica) == list(other.replica)
@@ -49,8 +50,8 @@ def same(one: Desk, other: Desk) -> None:
     assert one.ledger.repair.documents(one.replica) == other.ledger.repair.documents(other.replica)
 
 
-def fresh() -> Desk:
-    return Desk(universe().mesh.id)
+def fresh() -> NodeLedger:
+    return NodeLedger(universe().mesh.id)
 
 
 @QUICK
@@ -114,21 +115,21 @@ def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> No
     """Otherwise a node certificate could arrive without its countersignature. It would be forgotten, and everything
     that depends on it would be requested again."""
     invite = MESH.invite("line", uses=200)
-    made, node = Desk(MESH.id), FOUNDER
+    made, node = NodeLedger(MESH.id), FOUNDER
     for index in range(200):
-        node = MESH.joined(f"line {index}", invite, replace(node, papers=node.papers[-1:]))
+        node = MESH.joined(f"line {index}", invite, replace(node, credentials=node.credentials[-1:]))
         made.take([*FOUNDER.certificates, *node.certificates, node.record().raw])
     payloads = made.ledger.repair.documents(made.replica)
     assert len(payloads) > 2
     assert all(len(payload) <= MAX_PAYLOAD for payload in payloads)
-    joiner = Desk(MESH.id)
+    joiner = NodeLedger(MESH.id)
     for payload in payloads:
         assert not joiner.take(unpack(payload)[1]).incomplete
     same(made, joiner)
 
 
 def test_the_members_of_a_ledger_are_one_table_until_they_change() -> None:
-    made = Desk(MESH.id)
+    made = NodeLedger(MESH.id)
     made.take(FOUNDER.documents())
     before, fork = made.members, made.fork()
     made.take(FOUNDER.documents())
@@ -143,7 +144,7 @@ def test_the_members_of_a_ledger_are_one_table_until_they_change() -> None:
 def test_how_much_an_author_sent_is_remembered_for_some_and_not_for_long() -> None:
     invite = MESH.invite("authors", uses=40)
     authors = [MESH.joined(f"author {index}", invite, FOUNDER) for index in range(40)]
-    made = Desk(MESH.id)
+    made = NodeLedger(MESH.id)
     for author in authors:
         made.intake.take(author.documents(), 0.0)
     paces = made.intake._record_rates
@@ -158,7 +159,7 @@ def test_how_much_an_author_sent_is_remembered_for_some_and_not_for_long() -> No
 def test_certificates_that_were_renewed_are_forgotten_unless_somebody_rests_on_them() -> None:
     node = MESH.joined("node", MESH.invite("node"), FOUNDER)
     guest = MESH.joined("guest", MESH.invite("guest"), node)
-    made = Desk(MESH.id)
+    made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(), *node.documents(), *guest.documents()])
     known = len(made.chain)
     for year in range(9):
@@ -173,7 +174,7 @@ def test_certificates_that_were_renewed_are_forgotten_unless_somebody_rests_on_t
 
 def test_a_use_of_a_token_is_not_given_back_to_who_comes_again_by_another() -> None:
     first, second = MESH.invite("first"), MESH.invite("second")
-    made = Desk(MESH.id)
+    made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(), *MESH.joined("node", first, FOUNDER).documents()])
     made.take(MESH.joined("node", second, FOUNDER, serial=2).documents(counter=2))
     assert len(made.chain.users(first.document.hash)) == len(made.chain.users(second.document.hash)) == 1

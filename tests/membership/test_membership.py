@@ -50,7 +50,7 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
 
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     made, asker = core(), OTHERS[0]
-    payload = presentation(EMPTY, [document.raw for document in asker.papers], read_record(asker.record(1)))
+    payload = presentation(EMPTY, [document.raw for document in asker.credentials], read_record(asker.record(1)))
     guest = m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(asker.curve), payload)
     said = [unpack(message.payload) for message in made.handle(guest, 1.0) if isinstance(message, m.SendGuest)]
     assert {word for word, _ in said} == {Word.STATE}
@@ -58,7 +58,7 @@ def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state()
     for node in (OWN, TALKER):
         # Each record directly follows its certificates, so the newcomer knows another member as soon as it has read
         # anything.
-        assert told.index(node.record(1).raw) == told.index(node.papers[-1].raw) + 1
+        assert told.index(node.record(1).raw) == told.index(node.credentials[-1].raw) + 1
 
 
 def test_an_expired_record_is_announced_and_adds_no_member() -> None:

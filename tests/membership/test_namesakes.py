@@ -11,7 +11,7 @@ from smeg.documents.records import OwnRecord
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.members import Members
 from smeg.names.index import MeshNames
-from tests.builders import QUICK, Desk, MadeMesh
+from tests.builders import QUICK, MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")
 NODES = [HOME.founder(f"n{number}") for number in range(5)]
@@ -20,11 +20,11 @@ NODES = [HOME.founder(f"n{number}") for number in range(5)]
 def members(before: list[set[int]], name: str = "web") -> Members:
     """Members that share one name. `before`: for each of them, the members that had the name earlier, according to its
     record."""
-    desk = Desk(HOME.id)
+    ledger = NodeLedger(HOME.id)
     for node, earlier in zip(NODES, before, strict=False):
         own = OwnRecord(name, earlier_holders=tuple(sorted(NODES[one].key for one in earlier)))
-        desk.take([*node.certificates, node.record(1, own).raw])
-    return Members.of(dict(desk.members.items()))
+        ledger.take([*node.certificates, node.record(1, own).raw])
+    return Members.of(dict(ledger.members.items()))
 
 
 def leads_to(everybody: Members, *dead: int) -> list[int]:

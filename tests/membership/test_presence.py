@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.presence_reports import KEY_PREFIX_BYTES, MAX_NAMED, PresenceReport, read_presence_report
 from smeg.documents.records import OwnRecord
 from smeg.membership.presence import YEAR
-from tests.builders import DAY, QUICK, WALL, Desk, MadeMesh, Node, grant
+from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("presence")
 TODAY = WALL // DAY
@@ -45,15 +45,15 @@ def all_say(away: Node, since: int, odd: Node | None = None, ahead: int = 0, lie
 
 
 def staying(said: list[list[bytes]]) -> set[NodeKey]:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for documents in said:
-        desk.take(documents)
-    desk.roster.expire(WALL)
-    anew = Desk(MESH.id)
-    anew.take(desk.everything())
+        ledger.take(documents)
+    ledger.roster.expire(WALL)
+    anew = NodeLedger(MESH.id)
+    anew.take(ledger.everything())
     anew.roster.expire(WALL)
-    assert anew.members == desk.members
-    return set(desk.members)
+    assert anew.members == ledger.members
+    return set(ledger.members)
 
 
 @QUICK
@@ -115,8 +115,8 @@ def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_e
 
     said = [saying(node, today, seen_by(node, [*honest, admin])) for node in (*honest, admin)]
     said += [saying(node, today, seen_by(node, ring)) for node in (one, other)]
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for documents in said:
-        desk.take(documents, today * DAY)
-    desk.roster.expire(today * DAY)
-    assert set(desk.members) == {node.key for node in (*honest, admin)}
+        ledger.take(documents, today * DAY)
+    ledger.roster.expire(today * DAY)
+    assert set(ledger.members) == {node.key for node in (*honest, admin)}

@@ -13,17 +13,17 @@ from smeg.documents.certificates import AdminCertificate, new_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
-from tests.builders import VERIFIER, WALL, Desk, MadeMesh, Node
+from tests.builders import VERIFIER, WALL, MadeMesh, Node, NodeLedger
 
 MESH = MadeMesh("roster")
 FOUNDER, SECOND = MESH.founder("founder"), MESH.founder("second")
 
 
-def desk_with(*nodes: Node) -> Desk:
-    desk = Desk(MESH.id)
+def ledger_with(*nodes: Node) -> NodeLedger:
+    ledger = NodeLedger(MESH.id)
     for node in nodes:
-        desk.take(node.documents())
-    return desk
+        ledger.take(node.documents())
+    return ledger
 
 
 def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() -> None:
@@ -31,11 +31,11 @@ def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() ->
     peer = MESH.joined("peer", invite, FOUNDER)
     kept, smuggled = MESH.joined("kept", invite, peer), MESH.joined("smuggled", invite, peer)
     for documents in ([MESH.evict(peer, [kept])], [MESH.evict(peer, [kept]), peer.leave(9, serial=99)]):
-        desk = desk_with(FOUNDER, peer, kept)
-        desk.take(document.raw for document in documents)
-        desk.take(smuggled.documents())
-        assert desk.roster.verdict(kept.key, WALL) is Verdict.MEMBER
-        assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
+        ledger = ledger_with(FOUNDER, peer, kept)
+        ledger.take(document.raw for document in documents)
+        ledger.take(smuggled.documents())
+        assert ledger.roster.verdict(kept.key, WALL) is Verdict.MEMBER
+        assert ledger.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
 
 
 @pytest.mark.parametrize("between_is_known", [False, True])
@@ -47,12 +47,12 @@ def test_an_evicted_peer_lets_nobody_in_by_way_of_a_straw_man(between_is_known: 
     peer = MESH.joined("peer", invite, FOUNDER)
     straw = MESH.joined("straw", invite, peer)
     smuggled = MESH.joined("smuggled", invite, straw)
-    desk = desk_with(FOUNDER, peer)
+    ledger = ledger_with(FOUNDER, peer)
     steps = [[MESH.evict(peer).raw], straw.documents() if between_is_known else [], smuggled.documents()]
     for documents in steps if evict_first else steps[::-1]:
-        desk.take(documents)
-    assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
-    assert set(desk.members) == {FOUNDER.key}
+        ledger.take(documents)
+    assert ledger.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
+    assert set(ledger.members) == {FOUNDER.key}
 
 
 def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None:
@@ -62,11 +62,11 @@ def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None
     returned = MESH.joined("returned", invite, SECOND)
     evict = MESH.evict(evicted, [honest], closed=True)
     for order in ([evict.raw], returned.documents()), (returned.documents(), [evict.raw]):
-        desk = desk_with(FOUNDER, SECOND, evicted, honest)
+        ledger = ledger_with(FOUNDER, SECOND, evicted, honest)
         for documents in order:
-            desk.take(documents)
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, honest.key}
-        assert desk.roster.verdict(returned.key, WALL) is Verdict.ORPHANED
+            ledger.take(documents)
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key, honest.key}
+        assert ledger.roster.verdict(returned.key, WALL) is Verdict.ORPHANED
 
 
 def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_they_heard_first() -> None:
@@ -76,10 +76,10 @@ def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_th
     evicts = [MESH.evict(stay, closed=True).raw for stay in stays]
     found = []
     for known in (evicts, evicts[::-1], evicts[1:]):
-        desk = desk_with(FOUNDER, *others)
+        ledger = ledger_with(FOUNDER, *others)
         for raw in known:
-            desk.take([raw])
-        found.append(set(desk.members))
+            ledger.take([raw])
+        found.append(set(ledger.members))
     assert found[0] == found[1] == found[2]
     assert others[1].key not in found[0]
 
@@ -96,14 +96,14 @@ def test_a_later_evict_of_the_same_node_takes_nothing_back_whatever_the_order() 
     evicts = MESH.lasting_evict(stays[0], [honest], closed=True), deputy.lasting_evict(stays[1], [smuggled])
     latest = [deputy.admin.raw, deputy.evict(stays[1], [smuggled]).raw]
     for order in permutations([[evicts[0].raw], [deputy.admin.raw, evicts[1].raw], latest, late.documents()]):
-        desk = desk_with(FOUNDER, SECOND, honest, smuggled)
+        ledger = ledger_with(FOUNDER, SECOND, honest, smuggled)
         for documents in order:
-            desk.take(documents)
-        desk.take(up_its_sleeve.documents(7))
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, honest.key}
-        anew = Desk(MESH.id)
-        anew.take(desk.everything())
-        assert anew.members == desk.members
+            ledger.take(documents)
+        ledger.take(up_its_sleeve.documents(7))
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key, honest.key}
+        anew = NodeLedger(MESH.id)
+        anew.take(ledger.everything())
+        assert anew.members == ledger.members
         assert anew.roster.removals.is_invite_void(first.document.hash)
 
 
@@ -112,25 +112,25 @@ def test_of_two_admins_that_cancel_a_token_neither_lets_in_whom_the_other_has_ke
     honest, one, other = (MESH.joined(name, token, FOUNDER) for name in ("honest", "one", "other"))
     ends = [MESH.cancel(token, [honest, one]).raw], [deputy.admin.raw, deputy.cancel(token, [honest, other]).raw]
     for order in (ends, ends[::-1]):
-        desk = desk_with(FOUNDER, honest, one, other)
+        ledger = ledger_with(FOUNDER, honest, one, other)
         for documents in order:
-            desk.take(documents)
-        assert set(desk.members) == {FOUNDER.key, honest.key}
+            ledger.take(documents)
+        assert set(ledger.members) == {FOUNDER.key, honest.key}
 
 
 def test_gone_members_are_reported_as_left_or_evicted() -> None:
     leaver, evicted = MESH.founder("leaver"), MESH.founder("evicted")
-    desk = desk_with(FOUNDER, leaver, evicted)
-    before = desk.members
-    desk.take([leaver.leave(5).raw, MESH.evict(evicted).raw])
-    assert dict(desk.roster.gone(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
+    ledger = ledger_with(FOUNDER, leaver, evicted)
+    before = ledger.members
+    ledger.take([leaver.leave(5).raw, MESH.evict(evicted).raw])
+    assert dict(ledger.roster.gone(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
 
 
 def test_the_nodes_that_an_evicted_founder_admitted_are_orphaned_though_no_invite_ends() -> None:
     admitted = MESH.joined("admitted", MESH.invite("of a founder"), SECOND)
-    desk = desk_with(FOUNDER, SECOND, admitted)
-    desk.take([MESH.evict(SECOND).raw])
-    assert set(desk.members) == {FOUNDER.key}
+    ledger = ledger_with(FOUNDER, SECOND, admitted)
+    ledger.take([MESH.evict(SECOND).raw])
+    assert set(ledger.members) == {FOUNDER.key}
 
 
 def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
@@ -143,14 +143,14 @@ def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     about = VERIFIER.read(deputy.admin.raw)
     assert isinstance(about, AdminCertificate)
     said = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
-    desk = desk_with(FOUNDER, host, fellow, admitted, below, by_deputy)
-    desk.take([root.raw, *said])
-    assert set(desk.members) == {FOUNDER.key}
-    assert desk.roster.documents_against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
+    ledger = ledger_with(FOUNDER, host, fellow, admitted, below, by_deputy)
+    ledger.take([root.raw, *said])
+    assert set(ledger.members) == {FOUNDER.key}
+    assert ledger.roster.documents_against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
     for node, why in (host, said[0]), (fellow, said[0]), (admitted, said[0]), (below, said[0]), (by_deputy, said[1]):
-        assert desk.roster.documents_against(node.key, x25519_public(FOUNDER.curve)) == []
-        assert [remove.raw for remove in desk.roster.documents_against(node.key, x25519_public(node.curve))] == [why]
-        own = desk_with(node)
+        assert ledger.roster.documents_against(node.key, x25519_public(FOUNDER.curve)) == []
+        assert [remove.raw for remove in ledger.roster.documents_against(node.key, x25519_public(node.curve))] == [why]
+        own = ledger_with(node)
         own.take([root.raw, why])
         assert node.key not in own.members
 
@@ -159,9 +159,9 @@ def test_a_countersignature_under_a_newer_certificate_stays_valid() -> None:
     invite = MESH.invite("many", uses=9)
     first, again = MESH.joined("peer", MESH.invite("first"), FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2)
     admitted = MESH.joined("admitted", invite, again)
-    desk = desk_with(FOUNDER, first, replace(again, label="again"), admitted)
-    desk.take([again.record(4).raw, MESH.evict(first).raw])
-    assert {admitted.key, again.key} <= set(desk.members)
+    ledger = ledger_with(FOUNDER, first, replace(again, label="again"), admitted)
+    ledger.take([again.record(4).raw, MESH.evict(first).raw])
+    assert {admitted.key, again.key} <= set(ledger.members)
 
 
 @pytest.mark.parametrize("evict_first", [False, True])
@@ -170,55 +170,55 @@ def test_an_evicted_node_has_no_second_certificate_up_its_sleeve(evict_first: bo
     invite = MESH.invite("many", uses=9)
     shown, hidden = MESH.joined("peer", invite, FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2**53 - 1)
     smuggled = MESH.joined("smuggled", invite, hidden)
-    desk = desk_with(FOUNDER, shown)
+    ledger = ledger_with(FOUNDER, shown)
     steps = [[MESH.evict(shown).raw], [*hidden.certificates, hidden.record(9).raw], smuggled.documents()]
     for documents in steps if evict_first else steps[::-1]:
-        desk.take(documents)
-    assert desk.roster.verdict(shown.key, WALL) is Verdict.REMOVED
-    assert desk.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
+        ledger.take(documents)
+    assert ledger.roster.verdict(shown.key, WALL) is Verdict.REMOVED
+    assert ledger.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
     invited_again = MESH.joined("peer", MESH.invite("another"), FOUNDER, serial=2**53 - 1)
-    desk.take([*invited_again.certificates, invited_again.record(10).raw])
-    assert desk.roster.verdict(shown.key, WALL) is Verdict.MEMBER
+    ledger.take([*invited_again.certificates, invited_again.record(10).raw])
+    assert ledger.roster.verdict(shown.key, WALL) is Verdict.MEMBER
 
 
 def test_an_invite_is_void_once_a_user_was_evicted() -> None:
     invite = MESH.invite("many", uses=9)
     user = MESH.joined("user", invite, FOUNDER)
-    desk = desk_with(FOUNDER, user)
-    assert not desk.roster.removals.is_invite_void(invite.document.hash)
-    desk.take([MESH.evict(user).raw, user.leave(9, serial=9).raw])
-    assert desk.roster.removals.is_invite_void(invite.document.hash)
+    ledger = ledger_with(FOUNDER, user)
+    assert not ledger.roster.removals.is_invite_void(invite.document.hash)
+    ledger.take([MESH.evict(user).raw, user.leave(9, serial=9).raw])
+    assert ledger.roster.removals.is_invite_void(invite.document.hash)
 
 
 def test_all_invites_are_void_that_an_evicted_node_had_used_by_then() -> None:
     invites = [MESH.invite(name, uses=9) for name in ("shown", "kept for later", "not used")]
     shown, hidden = (MESH.joined("user", invite, FOUNDER) for invite in invites[:2])
-    desk = desk_with(FOUNDER, shown)
-    desk.take([*hidden.certificates, MESH.evict(shown).raw])
-    assert [desk.roster.removals.is_invite_void(invite.document.hash) for invite in invites] == [True, True, False]
+    ledger = ledger_with(FOUNDER, shown)
+    ledger.take([*hidden.certificates, MESH.evict(shown).raw])
+    assert [ledger.roster.removals.is_invite_void(invite.document.hash) for invite in invites] == [True, True, False]
 
 
 def test_an_invite_is_good_for_others_if_a_user_had_been_evicted_before_and_came_back_by_it() -> None:
     before, again = MESH.invite("before"), MESH.invite("again", uses=9)
     user = MESH.joined("user", before, FOUNDER)
-    desk = desk_with(FOUNDER, user)
-    desk.take([MESH.evict(user, closed=True).raw])
-    desk.take(MESH.joined("user", again, FOUNDER, serial=2).documents(2))
-    assert user.key in desk.members
-    assert desk.roster.removals.is_invite_void(before.document.hash)
-    assert not desk.roster.removals.is_invite_void(again.document.hash)
+    ledger = ledger_with(FOUNDER, user)
+    ledger.take([MESH.evict(user, closed=True).raw])
+    ledger.take(MESH.joined("user", again, FOUNDER, serial=2).documents(2))
+    assert user.key in ledger.members
+    assert ledger.roster.removals.is_invite_void(before.document.hash)
+    assert not ledger.roster.removals.is_invite_void(again.document.hash)
 
 
 def test_a_node_that_uses_the_key_of_a_history_list_is_evicted_as_older_releases_see_it() -> None:
     identity = Secret(blake2b(node_key(MESH.admin_seed) + b"\1", digest_size=32, person=b"smeg-history").digest())
     keys = node_key(identity), SECOND.wireguard_key, x25519_public(SECOND.curve)
     certificate = new_node(MESH.admin, MESH.admin_seed, *keys, SECOND.serial, SECOND.given)
-    node = replace(SECOND, identity=identity, papers=(MESH.admin, certificate))
-    desk = desk_with(FOUNDER, node)
-    assert node.key in desk.members
-    desk.take([seal_history_list(MESH.id, MESH.admin, MESH.admin_seed, 1, WALL, ()).raw])
-    assert isinstance(desk.replica.admin_documents[node.key], HistoryList)
-    assert desk.roster.verdict(node.key, WALL) is Verdict.REMOVED
+    node = replace(SECOND, identity=identity, credentials=(MESH.admin, certificate))
+    ledger = ledger_with(FOUNDER, node)
+    assert node.key in ledger.members
+    ledger.take([seal_history_list(MESH.id, MESH.admin, MESH.admin_seed, 1, WALL, ()).raw])
+    assert isinstance(ledger.replica.admin_documents[node.key], HistoryList)
+    assert ledger.roster.verdict(node.key, WALL) is Verdict.REMOVED
 
 
 @pytest.mark.parametrize("expired", [False, True])
@@ -227,8 +227,8 @@ def test_a_confirmed_member_that_is_not_listed_outlasts_the_expiry_of_its_token_
 ) -> None:
     token = MESH.invite("ending", uses=9, deadline=WALL + 10)
     listed, confirmed, other = (MESH.joined(name, token, FOUNDER) for name in ("listed", "confirmed", "other"))
-    desk = desk_with(FOUNDER, listed, confirmed, other)
+    ledger = ledger_with(FOUNDER, listed, confirmed, other)
     at = WALL + 10 if expired else WALL + 9
     end = seal_invite_end(MESH.id, token.document.hash, MESH.admin, MESH.admin_seed, [listed.key], at)
-    desk.take(document.raw for document in (end, *MESH.confirm([confirmed])))
-    assert set(desk.members) == {FOUNDER.key, listed.key} | ({confirmed.key} if expired else set())
+    ledger.take(document.raw for document in (end, *MESH.confirm([confirmed])))
+    assert set(ledger.members) == {FOUNDER.key, listed.key} | ({confirmed.key} if expired else set())

@@ -14,8 +14,9 @@ from smeg.documents.records import MAX_STEP, OwnRecord, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
-from tests.builders import QUICK, VERIFIER, Desk, MadeMesh, Node, annex_of, record_of, remove_of, universe
+from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import merged, replica_of
+from tests.membership.universe import universe
 
 MESH = MadeMesh("replica")
 NODE = MESH.founder()
@@ -132,9 +133,9 @@ def turn(request: pytest.FixtureRequest) -> bool:
 
 
 def present_after(made: Sequence[Record | Remove], turned: bool, *stays: Node) -> bool:
-    built, desk = replica_of(reversed(made) if turned else made), Desk(MESH.id)
-    desk.take(raw for stay in stays for raw in stay.certificates)
-    return not built.has_ended(desk.chain.credentials[built.records[NODE.key].credential])
+    built, ledger = replica_of(reversed(made) if turned else made), NodeLedger(MESH.id)
+    ledger.take(raw for stay in stays for raw in stay.certificates)
+    return not built.has_ended(ledger.chain.credentials[built.records[NODE.key].credential])
 
 
 def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(turn: bool) -> None:

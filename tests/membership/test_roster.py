@@ -13,7 +13,8 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
 from smeg.membership.roster import Roster, Verdict
-from tests.builders import DAY, QUICK, VERIFIER, WALL, Desk, MadeMesh, Node, grant, universe
+from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeLedger, grant
+from tests.membership.universe import universe
 
 MESH = MadeMesh("roster")
 FOUNDER, SECOND = MESH.founder("founder"), MESH.founder("second")
@@ -24,18 +25,18 @@ ORDERS = st.lists(st.sampled_from(range(len(universe().statements))), max_size=7
 def deliveries() -> tuple[tuple[Record | Remove, tuple[bytes, ...]], ...]:
     """Every statement of the universe, with all documents that it needs to count."""
     found = []
-    for document, papers in universe().statements:
+    for document, credentials in universe().statements:
         statement = VERIFIER.read(document.raw)
         assert isinstance(statement, (Record, Remove))
-        found.append((statement, (*papers, document.raw)))
+        found.append((statement, (*credentials, document.raw)))
     return tuple(found)
 
 
-def definition(desk: Desk, wall: int) -> dict[NodeKey, Verdict]:
+def definition(ledger: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
     """The verdict on every node. It follows only from the replica's statements and from how the universe was made,
     without an index or a chain of certificates."""
     stays = universe().by_credential()
-    records, of_admins, leaves = desk.replica.records, desk.replica.admin_documents.values(), desk.replica.leaves
+    records, of_admins, leaves = ledger.replica.records, ledger.replica.admin_documents.values(), ledger.replica.leaves
     stay_of = {key: stays[record.credential] for key, record in records.items()}
 
     def about(key: NodeKey) -> list[NodeEviction]:
@@ -92,114 +93,114 @@ def definition(desk: Desk, wall: int) -> dict[NodeKey, Verdict]:
     return {key: judge(key) for key in records}
 
 
-def agrees(desk: Desk, wall: int = WALL) -> None:
+def agrees(ledger: NodeLedger, wall: int = WALL) -> None:
     """Check that the roster, which is updated step by step, is what the definition says, and what a new roster makes of
     the same replica."""
-    expected = definition(desk, wall)
+    expected = definition(ledger, wall)
     members = [key for key, verdict in sorted(expected.items()) if verdict is Verdict.MEMBER]
     quarantined = {key for key, verdict in expected.items() if verdict is Verdict.QUARANTINED}
-    assert {key: desk.roster.verdict(key, wall) for key in expected} == expected
-    assert list(desk.members) == members
-    assert set(desk.roster.quarantined) == quarantined
-    assert desk.roster.expired == {key for key, verdict in expected.items() if verdict is Verdict.EXPIRED}
-    anew = Roster(desk.mesh, desk.replica, desk.chain)
-    anew.update(desk.replica, wall)
-    assert anew.members == desk.members
-    assert set(anew.quarantined) == set(desk.roster.quarantined)
+    assert {key: ledger.roster.verdict(key, wall) for key in expected} == expected
+    assert list(ledger.members) == members
+    assert set(ledger.roster.quarantined) == quarantined
+    assert ledger.roster.expired == {key for key, verdict in expected.items() if verdict is Verdict.EXPIRED}
+    anew = Roster(ledger.mesh, ledger.replica, ledger.chain)
+    anew.update(ledger.replica, wall)
+    assert anew.members == ledger.members
+    assert set(anew.quarantined) == set(ledger.roster.quarantined)
 
 
-def snapshot(desk: Desk) -> tuple[object, ...]:
-    return desk.members, desk.roster.quarantined, desk.roster.expired
+def snapshot(ledger: NodeLedger) -> tuple[object, ...]:
+    return ledger.members, ledger.roster.quarantined, ledger.roster.expired
 
 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
 def test_after_every_statement_the_roster_is_what_the_definition_says(order: list[int], ahead: int) -> None:
-    desk = Desk(universe().mesh.id)
+    ledger = NodeLedger(universe().mesh.id)
     for step, index in enumerate(order):
-        before, version = snapshot(desk), desk.roster.version
-        desk.take(deliveries()[index][1], WALL + ahead)
-        assert (snapshot(desk) != before) == (desk.roster.version != version)
+        before, version = snapshot(ledger), ledger.roster.version
+        ledger.take(deliveries()[index][1], WALL + ahead)
+        assert (snapshot(ledger) != before) == (ledger.roster.version != version)
         if step % 5 == 4 or step == len(order) - 1:
-            agrees(desk, WALL + ahead)
+            agrees(ledger, WALL + ahead)
 
 
 @QUICK
 @given(ORDERS, st.lists(st.integers(-20, 20), min_size=1, max_size=6))
 def test_a_clock_that_goes_on_or_back_is_judged_as_if_it_had_always_been_so(order: list[int], moves: list[int]) -> None:
-    desk = Desk(universe().mesh.id)
+    ledger = NodeLedger(universe().mesh.id)
     chunk = len(order) // len(moves) + 1
     for at, move in enumerate(moves):
-        desk.roster.expire(WALL + move)
+        ledger.roster.expire(WALL + move)
         for index in order[at * chunk : (at + 1) * chunk]:
-            desk.take(deliveries()[index][1], WALL + move)
-        agrees(desk, WALL + move)
+            ledger.take(deliveries()[index][1], WALL + move)
+        agrees(ledger, WALL + move)
 
 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
 def test_members_and_expired_together_are_the_same_by_all_clocks(order: list[int], ahead: int) -> None:
-    desks = Desk(universe().mesh.id), Desk(universe().mesh.id)
+    ledgers = NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)
     for index in order:
-        for desk, wall in zip(desks, (WALL, WALL + ahead), strict=True):
-            desk.take(deliveries()[index][1], wall)
-        one, other = ({*desk.members, *desk.roster.expired} for desk in desks)
+        for ledger, wall in zip(ledgers, (WALL, WALL + ahead), strict=True):
+            ledger.take(deliveries()[index][1], wall)
+        one, other = ({*ledger.members, *ledger.roster.expired} for ledger in ledgers)
         assert one == other
 
 
 @QUICK
 @given(ORDERS.flatmap(lambda order: st.tuples(st.just(order), st.permutations(order))))
 def test_replicas_that_lost_different_messages_agree_after_they_compared(orders: tuple[list[int], list[int]]) -> None:
-    desks = [Desk(universe().mesh.id), Desk(universe().mesh.id)]
-    for desk, order, lost in zip(desks, orders, (2, 3), strict=True):
+    ledgers = [NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)]
+    for ledger, order, lost in zip(ledgers, orders, (2, 3), strict=True):
         for position, index in enumerate(order):
             if position % 5 != lost:
-                desk.take(deliveries()[index][1])
+                ledger.take(deliveries()[index][1])
     for _ in range(2):
-        desks[0].take(desks[1].everything())
-        desks[1].take(desks[0].everything())
-    assert desks[0].replica == desks[1].replica
-    assert desks[0].replica.digest.of() == desks[1].replica.digest.of()
-    assert desks[0].members == desks[1].members
-    assert set(desks[0].roster.quarantined) == set(desks[1].roster.quarantined)
-    agrees(desks[0])
+        ledgers[0].take(ledgers[1].everything())
+        ledgers[1].take(ledgers[0].everything())
+    assert ledgers[0].replica == ledgers[1].replica
+    assert ledgers[0].replica.digest.of() == ledgers[1].replica.digest.of()
+    assert ledgers[0].members == ledgers[1].members
+    assert set(ledgers[0].roster.quarantined) == set(ledgers[1].roster.quarantined)
+    agrees(ledgers[0])
 
 
-def desk_with(*nodes: Node) -> Desk:
-    desk = Desk(MESH.id)
+def ledger_with(*nodes: Node) -> NodeLedger:
+    ledger = NodeLedger(MESH.id)
     for node in nodes:
-        desk.take(node.documents())
-    return desk
+        ledger.take(node.documents())
+    return ledger
 
 
 def test_a_member_has_the_address_that_everyone_computes() -> None:
-    desk = desk_with(FOUNDER)
-    member = desk.members[FOUNDER.key]
+    ledger = ledger_with(FOUNDER)
+    member = ledger.members[FOUNDER.key]
     assert member.address == overlay_address(MESH.id, x25519_public(FOUNDER.wireguard), 0)
 
 
 def test_an_overdrawn_invite_quarantines_all_its_users_and_one_evict_frees_the_rest() -> None:
     invite = MESH.invite("two", uses=2)
     users = [MESH.joined(f"user {index}", invite, by) for index, by in enumerate((FOUNDER, SECOND, FOUNDER))]
-    sides = [desk_with(FOUNDER, SECOND, *users), desk_with(FOUNDER, SECOND, *users[::-1])]
-    for desk in sides:
-        assert set(desk.roster.quarantined) == {user.key for user in users}
-        assert set(desk.members) == {FOUNDER.key, SECOND.key}
-        desk.take([MESH.admin.raw, MESH.evict(users[1]).raw])
-        assert set(desk.roster.quarantined) == frozenset()
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, users[0].key, users[2].key}
+    sides = [ledger_with(FOUNDER, SECOND, *users), ledger_with(FOUNDER, SECOND, *users[::-1])]
+    for ledger in sides:
+        assert set(ledger.roster.quarantined) == {user.key for user in users}
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key}
+        ledger.take([MESH.admin.raw, MESH.evict(users[1]).raw])
+        assert set(ledger.roster.quarantined) == frozenset()
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key, users[0].key, users[2].key}
 
 
 def test_a_node_that_is_cut_off_and_comes_back_is_not_computed_again() -> None:
     """In a large mesh, an overdrawn invitation may change the state of thousands of members at once."""
     invite = MESH.invite("one", uses=1)
     first, second = (MESH.joined(name, invite, FOUNDER) for name in ("first", "second"))
-    desk = desk_with(FOUNDER, first)
-    known = desk.members[first.key]
-    desk.take(second.documents())
-    assert desk.roster.quarantined[first.key] is known
-    desk.take([MESH.evict(second).raw])
-    assert desk.members[first.key] is known
+    ledger = ledger_with(FOUNDER, first)
+    known = ledger.members[first.key]
+    ledger.take(second.documents())
+    assert ledger.roster.quarantined[first.key] is known
+    ledger.take([MESH.evict(second).raw])
+    assert ledger.members[first.key] is known
 
 
 def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
@@ -207,31 +208,31 @@ def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
     old, early, late = (MESH.joined(name, invite, by) for name, by in (("o", FOUNDER), ("e", FOUNDER), ("l", SECOND)))
     confirmed = MESH.renewed(old), MESH.renewed(early)
     for nodes in permutations((*confirmed, late)):
-        desk = desk_with(FOUNDER, SECOND, *nodes)
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, old.key, early.key}
-        assert set(desk.roster.quarantined) == {late.key}
+        ledger = ledger_with(FOUNDER, SECOND, *nodes)
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key, old.key, early.key}
+        assert set(ledger.roster.quarantined) == {late.key}
     # An evict ends all certificates of the same stay, and releases nobody from quarantine.
-    desk.take([MESH.evict(early, closed=True).raw, old.record(8).raw])
-    assert desk.roster.verdict(early.key, WALL) is Verdict.REMOVED
-    assert desk.roster.verdict(late.key, WALL) is Verdict.ORPHANED
-    assert old.key in desk.members
+    ledger.take([MESH.evict(early, closed=True).raw, old.record(8).raw])
+    assert ledger.roster.verdict(early.key, WALL) is Verdict.REMOVED
+    assert ledger.roster.verdict(late.key, WALL) is Verdict.ORPHANED
+    assert old.key in ledger.members
 
 
 def test_a_leave_gives_no_use_back() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    desk = desk_with(FOUNDER, *users)
-    desk.take([users[0].leave(5).raw])
-    assert desk.roster.verdict(users[1].key, WALL) is Verdict.QUARANTINED
+    ledger = ledger_with(FOUNDER, *users)
+    ledger.take([users[0].leave(5).raw])
+    assert ledger.roster.verdict(users[1].key, WALL) is Verdict.QUARANTINED
 
 
 def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    desk = desk_with(FOUNDER, *users)
-    desk.take([MESH.evict(users[0]).raw])
-    desk.take([users[0].leave(9, serial=users[0].serial + 1).raw])
-    assert desk.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
+    ledger = ledger_with(FOUNDER, *users)
+    ledger.take([MESH.evict(users[0]).raw])
+    ledger.take([users[0].leave(9, serial=users[0].serial + 1).raw])
+    assert ledger.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
 
 
 def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> None:
@@ -240,47 +241,47 @@ def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> Non
     victim, old = MESH.joined("victim", invite, FOUNDER), MESH.joined("old", invite, FOUNDER, proven=False)
     double, twin = (MESH.joined(f"double of {other.label}", invite, SECOND, stolen=other) for other in (victim, old))
     for nodes in ((victim, double), (double, victim)):
-        desk = desk_with(FOUNDER, SECOND, *nodes)
-        assert set(desk.members) == {FOUNDER.key, SECOND.key, victim.key}
-        assert desk.roster.verdict(double.key, WALL) is Verdict.USURPING
-        desk.take([victim.leave(5).raw])
-        assert double.key in desk.members, "nobody else claims the keys any more"
+        ledger = ledger_with(FOUNDER, SECOND, *nodes)
+        assert set(ledger.members) == {FOUNDER.key, SECOND.key, victim.key}
+        assert ledger.roster.verdict(double.key, WALL) is Verdict.USURPING
+        ledger.take([victim.leave(5).raw])
+        assert double.key in ledger.members, "nobody else claims the keys any more"
     # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.
-    assert {old.key, twin.key} <= set(desk_with(FOUNDER, SECOND, twin, old).members)
+    assert {old.key, twin.key} <= set(ledger_with(FOUNDER, SECOND, twin, old).members)
 
 
 def test_one_members_update_does_not_judge_everybody_again() -> None:
     """In a mesh of thousands, all members may have joined with one invitation. An update has to cost the same there."""
     invite = MESH.invite("crowd", uses=60)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER) for index in range(60)]
-    desk = desk_with(FOUNDER, *crowd)
-    assert len(desk.members) == 61
+    ledger = ledger_with(FOUNDER, *crowd)
+    assert len(ledger.members) == 61
     judged: list[NodeKey] = []
-    original = desk.roster.verdict
+    original = ledger.roster.verdict
 
     class Counting(Roster):
         def verdict(self, node: NodeKey, wall: int) -> Verdict:
             judged.append(node)
             return original(node, wall)
 
-    counting = Counting(desk.mesh, desk.replica, desk.chain)
-    counting.update(desk.replica, WALL)
+    counting = Counting(ledger.mesh, ledger.replica, ledger.chain)
+    counting.update(ledger.replica, WALL)
     judged.clear()
-    desk.replica.add(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
+    ledger.replica.add(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
     counting.update([crowd[7].key], WALL)
     assert judged == [crowd[7].key]
 
 
 def test_a_member_expires_at_its_time_and_not_before() -> None:
     node = MESH.founder("short", given=grant(expires=WALL + 100))
-    desk = desk_with(FOUNDER, node)
-    assert desk.roster.next_expiry == WALL + 100
-    assert not desk.roster.expire(WALL + 99)
-    assert desk.roster.expire(WALL + 100)
-    assert set(desk.members) == {FOUNDER.key}
-    assert desk.roster.next_expiry > WALL + 100
-    assert desk.roster.expire(WALL + 50)
-    assert set(desk.members) == {FOUNDER.key, node.key}
+    ledger = ledger_with(FOUNDER, node)
+    assert ledger.roster.next_expiry == WALL + 100
+    assert not ledger.roster.expire(WALL + 99)
+    assert ledger.roster.expire(WALL + 100)
+    assert set(ledger.members) == {FOUNDER.key}
+    assert ledger.roster.next_expiry > WALL + 100
+    assert ledger.roster.expire(WALL + 50)
+    assert set(ledger.members) == {FOUNDER.key, node.key}
 
 
 def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobody() -> None:
@@ -288,7 +289,7 @@ def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobo
     short = MESH.joined("short", MESH.invite("short"), FOUNDER, given=grant(expires=WALL + DAY))
     for at, admitted in ((WALL + DAY - 1, True), (WALL + DAY, False)):
         late = MESH.joined(f"late {at}", invite, short, at=at)
-        made = Desk(MESH.id)
+        made = NodeLedger(MESH.id)
         made.take(FOUNDER.documents())
         made.take(late.documents())
         assert (late.key in made.replica.records) == admitted

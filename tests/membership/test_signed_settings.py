@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.signed_settings import LONGEST, PART, newest, seal_setting
 from smeg.membership.history import entries
-from tests.builders import QUICK, VERIFIER, WALL, Desk, MadeMesh
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger
 
 MESH = MadeMesh("settings")
 FIRST, SECOND = MESH, MESH.deputy("second", 2)
@@ -22,8 +22,8 @@ def signed(value: bytes, version: int = 1, by: MadeMesh = FIRST, name: str = "ru
     return [by.admin.raw, *(document.raw for document in documents)]
 
 
-def value(desk: Desk, name: str = "rules") -> bytes | None:
-    found = newest(desk.replica.admin_documents.values()).get(name)
+def value(ledger: NodeLedger, name: str = "rules") -> bytes | None:
+    found = newest(ledger.replica.admin_documents.values()).get(name)
     return found.value if found is not None else None
 
 
@@ -33,24 +33,24 @@ def test_the_newest_version_counts_in_any_order(random: Random, parts: int):
     long = bytes(PART * parts)
     documents = [each for made in (signed(b"old"), signed(b"newer", 2, SECOND), signed(long, 3)) for each in made]
     random.shuffle(documents)
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for document in documents:
-        desk.take([FIRST.admin.raw, SECOND.admin.raw, document])
-    assert value(desk) == long
+        ledger.take([FIRST.admin.raw, SECOND.admin.raw, document])
+    assert value(ledger) == long
 
 
 def test_the_version_before_counts_until_all_parts_are_there():
-    desk = Desk(MESH.id)
-    desk.take(signed(b"a" * LONGEST))
+    ledger = NodeLedger(MESH.id)
+    ledger.take(signed(b"a" * LONGEST))
     *some, last = signed(b"b" * LONGEST, 2)
-    desk.take(some)
-    assert value(desk) == b"a" * LONGEST
-    desk.take([last])
-    assert value(desk) == b"b" * LONGEST
+    ledger.take(some)
+    assert value(ledger) == b"a" * LONGEST
+    ledger.take([last])
+    assert value(ledger) == b"b" * LONGEST
 
 
 def test_replicas_agree_if_two_admins_sign_the_same_version():
-    one, other = Desk(MESH.id), Desk(MESH.id)
+    one, other = NodeLedger(MESH.id), NodeLedger(MESH.id)
     one.take([*signed(b"one"), *signed(b"other", by=SECOND)])
     other.take([*signed(b"other", by=SECOND), *signed(b"one")])
     assert value(one) == value(other) is not None
@@ -58,26 +58,26 @@ def test_replicas_agree_if_two_admins_sign_the_same_version():
 
 @pytest.mark.parametrize("stands", [True, False])
 def test_a_removed_admin_s_setting_stays_if_the_removal_says_so(stands: bool):
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     documents = signed(b"by the second", by=SECOND)
-    desk.take(documents)
+    ledger.take(documents)
     root, about = root_certificate(MESH.root), VERIFIER.read(SECOND.admin.raw)
     kept = [VERIFIER.read(documents[-1]).hash[:8]] if stands else []
-    desk.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, kept).raw])
-    assert value(desk) == (b"by the second" if stands else None)
+    ledger.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, kept).raw])
+    assert value(ledger) == (b"by the second" if stands else None)
 
 
 def test_a_stranger_cannot_sign_a_setting():
     stranger = MadeMesh("strangers")
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     forged = seal_setting(MESH.id, "rules", 1, b"", FIRST.admin, stranger.admin_seed, WALL)
-    desk.take([FIRST.admin.raw, *(each.raw for each in forged)])
-    assert value(desk) is None
-    assert desk.intake.refused.total() == 1
+    ledger.take([FIRST.admin.raw, *(each.raw for each in forged)])
+    assert value(ledger) is None
+    assert ledger.intake.refused.total() == 1
 
 
 def test_a_setting_is_no_eviction():
-    desk = Desk(MESH.id)
-    desk.take([*FIRST.founder().documents(), *signed(b"anything")])
-    assert len(desk.members) == 1
-    assert "evicted" not in {entry.what for entry in entries(desk.ledger)}
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*FIRST.founder().documents(), *signed(b"anything")])
+    assert len(ledger.members) == 1
+    assert "evicted" not in {entry.what for entry in entries(ledger.ledger)}

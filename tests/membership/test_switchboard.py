@@ -19,7 +19,7 @@ from smeg.errors import RemoteError
 from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
 from smeg.messages import Channel
 from smeg.model.members import Members
-from tests.builders import QUICK, Desk, MadeMesh, Node, grant
+from tests.builders import QUICK, MadeMesh, Node, NodeLedger, grant
 
 HOME, WORK = MadeMesh("home"), MadeMesh("work")
 FOUNDER, OTHER = HOME.founder(), WORK.founder()
@@ -29,10 +29,10 @@ PLACE = (Endpoint("192.0.2.9", 1),)
 
 
 def changed(mesh: MadeMesh, nodes: Iterable[Node]) -> m.MembersChanged:
-    desk = Desk(mesh.id)
+    ledger = NodeLedger(mesh.id)
     for node in nodes:
-        desk.take(node.documents())
-    return m.MembersChanged(mesh.id, desk.roster.version, Members.of(desk.members))
+        ledger.take(node.documents())
+    return m.MembersChanged(mesh.id, ledger.roster.version, Members.of(ledger.members))
 
 
 def board() -> Switchboard:

@@ -12,7 +12,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.model.members import Members, Ranks
-from tests.builders import QUICK, Desk, MadeMesh, grant
+from tests.builders import QUICK, MadeMesh, NodeLedger, grant
 
 KEYS = st.sets(st.integers(0, 60).map(lambda number: NodeKey(bytes([number]) * 32)), max_size=30)
 
@@ -45,10 +45,10 @@ def test_a_list_that_was_changed_step_by_step_is_the_list_of_the_same_keys(
 @cache
 def everybody() -> tuple[Member, ...]:
     """Four members that may be peers, and one whose certificate says that it is a client."""
-    mesh, desk = MadeMesh("roles"), Desk(MadeMesh("roles").id)
+    mesh, ledger = MadeMesh("roles"), NodeLedger(MadeMesh("roles").id)
     for number in range(5):
-        desk.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
-    return tuple(sorted(desk.members.values(), key=lambda member: member.certified.role))
+        ledger.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
+    return tuple(sorted(ledger.members.values(), key=lambda member: member.certified.role))
 
 
 WORDS = st.one_of(st.none(), st.tuples(st.sampled_from(["", "", "udp"]), st.sampled_from([1, 2, 2, 2])))

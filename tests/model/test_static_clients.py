@@ -114,7 +114,7 @@ def test_a_peer_cannot_claim_the_address_of_a_member() -> None:
     world = Meshes("a")
     world.add("liar", "a")
     victim = world.add("victim", "a")
-    key = victim.papers[world["a"].id].wireguard_key
+    key = victim.credentials[world["a"].id].wireguard_key
     assert heard(world, {"liar": (PHONE, StaticClient("victim", key, WALL + 100))}) == {"phone": "liar"}
 
 

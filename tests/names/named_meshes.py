@@ -13,7 +13,7 @@ from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import Member, OwnRecord
 from smeg.model.members import Members
 from smeg.names.zone import Name, Zone
-from tests.builders import WALL, Desk, MadeMesh
+from tests.builders import WALL, MadeMesh, NodeLedger
 
 SERVER = IPv6Address("::1")
 HOME = MadeMesh("home of names")
@@ -24,9 +24,9 @@ def member(mesh: str, number: int, name: str, profile: NodeProfile = BLANK) -> M
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")
-    desk = Desk(made.id)
-    desk.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
-    return desk.members[node.key]
+    ledger = NodeLedger(made.id)
+    ledger.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
+    return ledger.members[node.key]
 
 
 def members(named: Iterable[tuple[str, NodeProfile]], mesh: str = HOME.label) -> Members:

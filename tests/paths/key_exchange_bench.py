@@ -12,7 +12,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
-from tests.builders import WALL, Desk, MadeMesh, Node, grant
+from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("home")
 PEERS = sorted((MESH.founder(f"peer-{number}") for number in range(2)), key=lambda node: node.key)
@@ -119,10 +119,10 @@ class Couple:
         self._tried_at = -REJECT
         self._agenda: list[tuple[float, int, Callable[[], None]]] = []
         one, two = (CLIENT, PEERS[0]) if client else PEERS
-        desk = Desk(MESH.id)
+        ledger = NodeLedger(MESH.id)
         for node in (one, two):
-            desk.take(node.documents())
-        self.members = desk.members
+            ledger.take(node.documents())
+        self.members = ledger.members
         self.ends = End(self, one, two, able[0]), End(self, two, one, able[1])
         for end in self.ends:
             end.start()

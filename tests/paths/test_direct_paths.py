@@ -17,7 +17,7 @@ from smeg.documents.records import OwnRecord
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from smeg.paths.direct_paths import IDLE_TIMEOUT, KEEP_WHILE_PRUNED
-from tests.builders import WALL, Desk, MadeMesh, grant
+from tests.builders import WALL, MadeMesh, NodeLedger, grant
 
 MESH = MadeMesh("home")
 PEERS = [MESH.founder(f"peer-{number}") for number in range(3)]
@@ -42,15 +42,15 @@ class Mesh:
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
         self.reports = {key: m.PathsChanged(MESH.id, 0) for key in NODES}
         self.cores = {key: self._core(key) for key in NODES}
-        self._desk = desk = Desk(MESH.id)
+        self._ledger = ledger = NodeLedger(MESH.id)
         for node in NODES.values():
             home = neighbours and node in CLIENTS
             own = OwnRecord(node.label, (Endpoint(INSIDE.host, 51800),), ()) if home else OwnRecord(node.label)
-            desk.take([*node.certificates, node.record(1, own).raw])
+            ledger.take([*node.certificates, node.record(1, own).raw])
         seen = {node.wireguard_key: PeerStats(OUTSIDE[key], 1.0, 1, 1) for key, node in NODES.items()}
         self.seen = m.PeerStatsRead(MESH.id, seen)
         """The handshakes that a look at the tunnels shows. Nobody has looked yet."""
-        self._members = m.MembersChanged(MESH.id, 1, desk.members)
+        self._members = m.MembersChanged(MESH.id, 1, ledger.members)
         for key in NODES:
             self.tell(key, self._members)
 
@@ -68,8 +68,8 @@ class Mesh:
     def rekey(self, key: NodeKey) -> None:
         """Replace the WireGuard key of a node. Its daemon has restarted its part in the mesh."""
         node = MESH.rekeyed(NODES[key])
-        self._desk.take([*node.certificates, node.record(2, OwnRecord(node.label)).raw])
-        self._members = m.MembersChanged(MESH.id, 2, self._desk.members)
+        self._ledger.take([*node.certificates, node.record(2, OwnRecord(node.label)).raw])
+        self._members = m.MembersChanged(MESH.id, 2, self._ledger.members)
         self.cores[key], self.reports[key] = self._core(key), m.PathsChanged(MESH.id, 0)
         for each in NODES:
             self.tell(each, self._members)

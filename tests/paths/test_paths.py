@@ -20,7 +20,7 @@ from smeg.errors import RemoteError
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
 from smeg.paths.path_messages import Kind, PathMessage, forward, read, write
-from tests.builders import WALL, Desk, MadeMesh
+from tests.builders import WALL, MadeMesh, NodeLedger
 
 MESH = MadeMesh("home")
 NODES = sorted((MESH.founder(f"node-{number}") for number in range(6)), key=lambda node: node.key)
@@ -29,10 +29,10 @@ Pair = frozenset[NodeKey]
 
 
 def members(nodes: Iterable = NODES) -> m.MembersChanged:
-    desk = Desk(MESH.id)
+    ledger = NodeLedger(MESH.id)
     for node in nodes:
-        desk.take(node.documents())
-    return m.MembersChanged(MESH.id, 1, desk.members)
+        ledger.take(node.documents())
+    return m.MembersChanged(MESH.id, 1, ledger.members)
 
 
 MEMBERS = members()

@@ -25,9 +25,9 @@ from smeg.model.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
-from tests.builders import WALL, Desk, MadeMesh, Node, grant, secret
+from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
 
-Papers = dict[tuple[str, NodeKey], tuple[bytes, ...]]
+Credentials = dict[tuple[str, NodeKey], tuple[bytes, ...]]
 """The certificates that prove a node's membership, by mesh and node."""
 PLAIN = RoutePolicy()
 BRIDGE = RoutePolicy(general=MeshPolicy(bridge=True))
@@ -37,7 +37,7 @@ WIDE = grant(prefixes=("2001:db8::/32",), exit_allowed=True)
 @dataclass
 class Daemon:
     label: str
-    papers: dict[str, Node]
+    credentials: dict[str, Node]
     """By mesh id."""
     table: RoutingTable
     routes: dict[str, m.RoutesChanged] = field(default_factory=dict)
@@ -54,7 +54,7 @@ class Daemon:
         return node_key(secret(f"person/{self.label}"))
 
     def address(self, mesh: MadeMesh) -> IPv6Address:
-        return overlay_address(mesh.id, self.papers[mesh.id].wireguard_key)
+        return overlay_address(mesh.id, self.credentials[mesh.id].wireguard_key)
 
     def vias(self, mesh: MadeMesh, own: bool = False) -> dict[IPv6Network, NodeKey]:
         """The member through which each prefix is reached in a mesh."""
@@ -79,17 +79,17 @@ class Meshes:
 
     def add(self, label: str, within: str, policy: RoutePolicy = PLAIN, given: Grant = WIDE) -> Daemon:
         """Add a daemon that is in the meshes with these letters."""
-        papers = {self[each].id: self[each].founder(label, given=given) for each in within}
+        credentials = {self[each].id: self[each].founder(label, given=given) for each in within}
         table = RoutingTable(node_key(secret(f"person/{label}")), policy, lambda: WALL)
-        made = self.daemons[label] = Daemon(label, papers, table)
+        made = self.daemons[label] = Daemon(label, credentials, table)
         return made
 
     def members(self, mesh: str) -> Members:
-        desk = Desk(mesh)
+        ledger = NodeLedger(mesh)
         for daemon in self.daemons.values():
-            if mesh in daemon.papers:
-                desk.take(daemon.papers[mesh].documents())
-        return desk.members
+            if mesh in daemon.credentials:
+                ledger.take(daemon.credentials[mesh].documents())
+        return ledger.members
 
     def settle(self, *daemons: Daemon) -> None:
         """Deliver all messages until nobody publishes anything new."""
@@ -121,13 +121,13 @@ class Meshes:
         self.annexes[mesh][author] = {annex.label: annex for annex in annexes}
 
     def _admit(self, daemon: Daemon, mesh: str) -> None:
-        certificates = tuple(daemon.papers[mesh].certificates)
+        certificates = tuple(daemon.credentials[mesh].certificates)
         if daemon.admitted.get(mesh) != certificates:
             daemon.admitted[mesh] = certificates
             self._tell(daemon, m.Admitted(mesh, certificates))
 
     def _living(self, mesh: str) -> list[Daemon]:
-        return [daemon for daemon in self.daemons.values() if daemon.alive and mesh in daemon.papers]
+        return [daemon for daemon in self.daemons.values() if daemon.alive and mesh in daemon.credentials]
 
     def _tell(self, daemon: Daemon, message: object) -> None:
         assert isinstance(message, m.MembersChanged | m.LivenessChanged | m.Admitted | m.MeshStarted | m.AnnexesChanged)
@@ -204,14 +204,14 @@ def mute(world: Meshes, liar: Daemon) -> None:
     world.daemons[liar.label] = replace(liar, table=cast(RoutingTable, Mute()))
 
 
-def forge(world: Meshes, liar: Daemon, *advertisements: Advertisement, papers: Papers | None = None) -> None:
-    """Publish advertisements of a node in mesh a that its own daemon would not. `papers`: certificates of other
+def forge(world: Meshes, liar: Daemon, *advertisements: Advertisement, credentials: Credentials | None = None) -> None:
+    """Publish advertisements of a node in mesh a that its own daemon would not. `credentials`: certificates of other
     meshes."""
     mesh = world["a"].id
-    own: Papers = {(mesh, liar.key): tuple(liar.papers[mesh].certificates)}
+    own: Credentials = {(mesh, liar.key): tuple(liar.credentials[mesh].certificates)}
     seed = secret(f"person/{liar.label}")
     said = bodies(
-        mesh, {advertisement.prefix: advertisement for advertisement in advertisements}, own | (papers or {}), seed
+        mesh, {advertisement.prefix: advertisement for advertisement in advertisements}, own | (credentials or {}), seed
     )
     mute(world, liar)
     world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in said.items()])

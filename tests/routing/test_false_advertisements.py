@@ -19,7 +19,7 @@ from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
-from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, Papers, annex, forge, mute
+from tests.routing.routed_meshes import BRIDGE, Credentials, Daemon, Meshes, annex, forge, mute
 
 LAN = IPv6Network("2001:db8:1::/48")
 WIDE = grant(prefixes=("::/0",))
@@ -83,8 +83,8 @@ def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refu
         AdvertisedRoute((Hop(b, liar.key, 0, place, mask=1),)),
         AdvertisedRoute((Hop("", liar.key, 0, place, mask=2),)),
     )
-    papers: Papers = {(b, liar.key): tuple(liar.papers[b].certificates)}
-    forge(world, liar, Advertisement(overlay_prefix(b), paths), papers=papers)
+    credentials: Credentials = {(b, liar.key): tuple(liar.credentials[b].certificates)}
+    forge(world, liar, Advertisement(overlay_prefix(b), paths), credentials=credentials)
     world.settle()
     assert one.vias(world["a"]) == {}
     assert "or kind" in one.alarms[0].problem.message
@@ -154,13 +154,13 @@ def junk(world: Meshes, liar: Daemon, count: int) -> dict[str, bytes]:
     """The annexes of a member that has created many meshes of its own, in which nobody else is a member."""
     mesh, place = world["a"].id, part_of(liar.address(world["a"]))
     advertisements: dict[IPv6Network, Advertisement] = {}
-    papers: Papers = {(mesh, liar.key): tuple(liar.papers[mesh].certificates)}
+    credentials: Credentials = {(mesh, liar.key): tuple(liar.credentials[mesh].certificates)}
     for number in range(count):
         made = MadeMesh(f"{liar.label} {number}", persons=True)
-        papers[made.id, liar.key] = tuple(made.founder(liar.label).certificates)
+        credentials[made.id, liar.key] = tuple(made.founder(liar.label).certificates)
         prefix = overlay_prefix(made.id)
         advertisements[prefix] = Advertisement(prefix, (AdvertisedRoute((Hop(made.id, liar.key, 3, place),)),))
-    return bodies(mesh, advertisements, papers, secret(f"person/{liar.label}"))
+    return bodies(mesh, advertisements, credentials, secret(f"person/{liar.label}"))
 
 
 def look(world: Meshes, daemon: Daemon) -> dict[IPv6Network, NodeKey]:
@@ -183,9 +183,9 @@ def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_
     big = bytes(6000)
     rounds = int(CHECK_BURST / 1_000_000) + 5
     for number in range(rounds):
-        # One `paper` fewer each time, so that all of them have to be read again.
-        papers = {f"paper:{index}": big + bytes([index]) for index in range(200 - number)}
-        found = {**said, **papers, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
+        # One certificate fewer each time, so that all of them have to be read again.
+        credentials = {f"paper:{index}": big + bytes([index]) for index in range(200 - number)}
+        found = {**said, **credentials, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
         found |= {f"offer:2001:db8:{index:x}::/48": bytes([number + 1]) * 5600 for index in range(100, 230)}
         world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in found.items()])
         one.table.handle(m.AnnexesChanged(mesh, number, dict(world.annexes[mesh])), world.now)
@@ -257,7 +257,7 @@ def test_a_thousand_false_offers_make_one_alarm_and_the_same_again_none() -> Non
 
 def renewed(world: Meshes, bridge: Daemon, label: str, expires: int) -> None:
     mesh = world[label]
-    bridge.papers[mesh.id] = mesh.founder(bridge.label, serial=2, given=grant(expires=expires))
+    bridge.credentials[mesh.id] = mesh.founder(bridge.label, serial=2, given=grant(expires=expires))
 
 
 def test_a_certificate_that_was_renewed_is_passed_on_before_the_old_one_expires() -> None:
@@ -265,7 +265,7 @@ def test_a_certificate_that_was_renewed_is_passed_on_before_the_old_one_expires(
     first = world.add("first", "ab", BRIDGE)
     world.add("second", "bc", BRIDGE)
     for label in "ab":
-        first.papers[world[label].id] = world[label].founder("first", given=grant(expires=WALL + 100))
+        first.credentials[world[label].id] = world[label].founder("first", given=grant(expires=WALL + 100))
     far = world.add("far", "c")
     world.settle()
     assert overlay_prefix(world["a"].id) in far.vias(world["c"])

@@ -19,7 +19,7 @@ from smeg.documents.records import Member, OwnRecord
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from tests.builders import QUICK, Desk, MadeMesh, Node, grant
+from tests.builders import QUICK, MadeMesh, Node, NodeLedger, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes
 
 LAN = IPv6Network("2001:db8:1::/48")
@@ -111,7 +111,7 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
     to = overlay_prefix(world["c"].id)
     assert one.table.path_vector.chosen(to)[0].route.hops[-1].mesh == world["c"].id
     bridge.table.handle(m.MeshStopped(world["c"].id), world.now)
-    del bridge.papers[world["c"].id]
+    del bridge.credentials[world["c"].id]
     world.settle()
     world.wait()
     assert one.vias(world["a"])[to] == bridge.key
@@ -122,11 +122,11 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
 
 
 def members(*nodes: Node) -> Members:
-    desk = Desk(HOME.id)
+    ledger = NodeLedger(HOME.id)
     for node in nodes:
         place = (Endpoint(f"{node.label}.invalid" if "nowhere" in node.label else "192.0.2.9", 51820),)
-        desk.take([*node.certificates, node.record(1, OwnRecord(node.label, (), place)).raw])
-    return desk.members
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), place)).raw])
+    return ledger.members
 
 
 def resolved(asked: Sequence[Member]) -> list[Endpoint | None]:

@@ -205,7 +205,7 @@ def test_a_mesh_that_is_left_is_no_longer_advertised() -> None:
     world = chain()
     bridge = world.daemons["ab"]
     bridge.table.handle(m.MeshStopped(world["b"].id), world.now)
-    del bridge.papers[world["b"].id]
+    del bridge.credentials[world["b"].id]
     world.settle()
     assert bridge.advertisements[world["a"].id].advertisements == {}
     assert world.daemons["one"].vias(world["a"]) == {}
@@ -240,13 +240,13 @@ def test_a_policy_set_by_mesh_name_does_not_apply_to_another_mesh_of_that_name()
     a, b, c = (world[label].id for label in "abc")
     assert node.advertisements[a].advertisements.keys() == {overlay_prefix(b)}
     # The node is invited into another mesh that is also called "a".
-    node.papers[c] = world["c"].founder("node")
+    node.credentials[c] = world["c"].founder("node")
     world.names[c] = "a"
     world.settle()
     assert {mesh for mesh, said in node.advertisements.items() if said.advertisements} == set()
     assert {(alarm.mesh, alarm.problem.code) for alarm in node.alarms} == {(a, "name-doubled"), (c, "name-doubled")}
     node.table.handle(m.MeshStopped(c), world.now)
-    del node.papers[c]
+    del node.credentials[c]
     world.settle()
     assert node.advertisements[a].advertisements.keys() == {overlay_prefix(b)}
 
