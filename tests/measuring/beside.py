@@ -53,7 +53,7 @@ def _measure(program: Program, hosts: Sequence[Host]) -> Figures:
     program.start(last)
     if program.address(last):
         _wait_until(lambda: _pings_all(program, last, first), "the last host reaches all")
-        yield "the last host joins, and pings all", f"{time.monotonic() - began:.1f} s"
+        yield "the last host starts, joins, and pings all", f"{time.monotonic() - began:.1f} s"
     time.sleep(SETTLE)
     yield from _idle(program, hosts)
     if program.address(last):
