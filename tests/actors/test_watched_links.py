@@ -306,5 +306,14 @@ def test_the_actor_asks_to_be_woken_for_each_attempt_and_each_held_message(proce
         assert actor.outbox.unanswered == 0
         wakeups.append(wakes_after(m.Tick(), wakeups[-1]))
         assert wakeups[-1] > wakeups[-2]
-    actor.handle(m.Tick(), wakeups[-1])
+    wakes_after(m.Tick(), wakeups[-1])
     assert (wakeups[-1], actor.outbox.unanswered) == (now + HELD_FOR, 1)
+
+
+def test_timeouts_do_not_wait_for_an_empty_inbox(processes: Processes, port: int) -> None:
+    actor, now = processes.observer({PEER: at(port)}).actor, time.monotonic()
+    processes.black_hole(port)
+    actor.address.waiting = 1
+    actor.handle(m.SendMember(HOME.id, m.Channel.HEARTBEAT, PEER.key, b"beat"), now)
+    actor.handle(m.Resolved(), now + HELD_FOR + 0.1)
+    assert actor.outbox.unanswered == 1
