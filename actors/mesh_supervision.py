@@ -161,7 +161,9 @@ class MeshSupervision:
             self.show_ended(entry.ended, now)
         self.start_cleaner(mesh)
         self._supervisor.tell([(ActorKind.DEVICE, mesh)], m.Release())
-        return self._supervisor.stop(self._slots(mesh), now, lambda _: self._forget(mesh))
+        # `status` has to show the reason at once: the mesh is no longer listed, and its actors may take seconds to end.
+        report = self._supervisor.report()
+        return [report, *self._supervisor.stop(self._slots(mesh), now, lambda _: self._forget(mesh))]
 
     def show_ended(self, ended: Ended, now: float) -> None:
         """Let `status` show why a mesh has ended on this node."""

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from actors.device import DeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
@@ -21,6 +22,18 @@ def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_o
     evicted.start()
     assert made.run(30.0, lambda: not evicted.disk._meshes)
     assert evicted.dashboard.list_meshes() == {"meshes": []}
+
+
+def test_an_evicted_node_says_why_at_once_although_its_actors_end_slowly(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise `smeg-cli up` would make a new mesh meanwhile."""
+    made = world(3)
+    admin, evicted = made.hosts[0], made.hosts[2]
+    # As while a hook runs.
+    monkeypatch.setattr(DeviceActor, "end", lambda self: None)
+    admin.ask("evict", mesh="demo", node=evicted.name)
+    assert made.run(10.0, lambda: evicted.dashboard.list_meshes() == {"meshes": []})
+    assert evicted.disk._meshes, "the mesh is still ending"
+    assert "evicted" in problems(evicted)
 
 
 def test_an_evicted_node_says_why_it_is_in_no_mesh_until_it_enters_one() -> None:

@@ -79,7 +79,8 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     wait_for("it is known by name", lambda: one.run(["ping", "-c1", "two.home.smeg"], check=False).returncode == 0, 10)
 
     cli(one, "evict", "two")
-    wait_for("it knows", lambda: not ask_daemon(two, "list-meshes")["meshes"], 30)
+    ended = ["test", "-e", "/var/lib/smegmesh/ended.json"]
+    wait_for("the mesh has ended there", lambda: two.run(ended, check=False).returncode == 0, 30)
     assert cli(two, "up", status=1)["error"]["code"] == "evicted"
     said = cli(two, "members", status=1)["error"]
     assert (said["code"], "an admin evicted this node" in said["message"]) == ("unknown-mesh", True)
