@@ -207,8 +207,8 @@ def test_rings_that_came_about_by_changes_are_those_made_at_once(data: st.DataOb
     peers, clients = set(keys[:30]), set(keys[30:50])
     rings = rings_of(peers, clients)
     for _ in range(3):
-        peers = (peers ^ data.draw(some, "peers that come or go")) or peers
-        clients = (clients ^ data.draw(some, "clients that come or go")) - peers
+        peers = (peers ^ data.draw(some, label="peers that come or go")) or peers
+        clients = (clients ^ data.draw(some, label="clients that come or go")) - peers
         order = tuple(sorted(peers)), tuple(sorted(clients))
         rings, anew = Rings(*order, rings), Rings(*order)
         for key in keys:
