@@ -49,7 +49,7 @@ class MeshSupervision:
     # Beginning.
 
     def start(self, entry: MeshEntry) -> None:
-        """Start the actors of a mesh. The caller has to publish the new directory."""
+        """Start the actors of a mesh. The caller has to send the new directory."""
         entry.has_cleaner = False
         for role in OF_A_MESH:
             self._start_actor(role, entry)

@@ -185,7 +185,7 @@ class SimulatedStage:
     def close(self) -> None:
         pass
 
-    # What the hosts send and report.
+    # Messages and reports of the hosts.
 
     def _sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)

@@ -1,4 +1,4 @@
-"""What the tunnel code needs from the host. The daemon and the simulator each implement it."""
+"""The interfaces through which the tunnel code uses the host. The daemon and the simulator each implement them."""
 
 from __future__ import annotations
 
