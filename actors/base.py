@@ -15,11 +15,12 @@ from actors.wiring import SNAPSHOTS, Directory
 from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
 from smeg.messages import ActorFailed, ActorStopped, Release, Stop
+from smeg.schedule import Scheduled
 
 _SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 
 
-class Actor:
+class Actor(Scheduled):
     role: ActorKind
     supervisor: Address | None = None
     """Is told when the actor fails or stops."""
@@ -34,7 +35,7 @@ class Actor:
         self._early: list[Message] = []
         self._snapshots: dict[tuple[type[Message], str], Message] = {}
 
-    # Hooks for subclasses.
+    # Hooks for subclasses, beside `act`.
 
     def begin(self, now: float) -> Iterable[Message]:
         """Called once, before all other hooks, when the actor can reach the others."""
@@ -42,12 +43,6 @@ class Actor:
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         raise NotImplementedError
-
-    def settle(self, now: float) -> Iterable[Message]:
-        return ()
-
-    def next_deadline(self) -> float | None:
-        return None
 
     def release(self) -> None:
         """Remove what the actor holds outside this process. A second call does no harm."""

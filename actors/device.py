@@ -32,7 +32,7 @@ from smeg.model.hooks import Hook
 from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
 from smeg.moved import departed
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule
 from smeg.tunnels.monitor import TunnelMonitor
 from smeg.tunnels.underlay import Underlay
 
@@ -96,7 +96,6 @@ class DeviceActor(Actor):
         self._stopping = False
         self._reopen_at: float | None = None
         self._check_at: float | None = None
-        self._deadline: float | None = None
         self._version = 0
         self._has_reported = False
         self._relays_for_peers = False
@@ -131,14 +130,7 @@ class DeviceActor(Actor):
                     self._tunnels.poll_soon(now)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         now, out = schedule.now, list[Message]()
         if (hook := self._hooks.poll(schedule)) is not None:
             out += self._after_hook(hook, now)

@@ -25,7 +25,7 @@ from smeg.model.route_policy import RoutePolicy
 from smeg.model.shared_here import SharedHere
 from smeg.routing.host_planner import HostPlanner
 from smeg.routing.problems import EXIT_GONE, IPV4_CLASH
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule
 
 STARTUP = 10.0
 """seconds after the start in which the meshes and their exits are still being found."""
@@ -64,7 +64,6 @@ class ExitActor(Actor):
         self._check_at: float | None = None
         self._paused_until = 0.0
         self._is_deferred = False
-        self._deadline: float | None = None
         self._lift_failed: Problem | None = None
         self._failures: list[Problem] = []
         """The problems that the last check found."""
@@ -97,13 +96,6 @@ class ExitActor(Actor):
             self.runtime.log("info", "internet traffic is kept inside the mesh from now on")
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
     def release(self) -> None:
         # Commands do not wait for routes any longer, because the next actor does not know their tickets.
         self._waiting = dict.fromkeys(self._waiting, 0.0)
@@ -126,7 +118,7 @@ class ExitActor(Actor):
             self.address.watch(())
             self._watch.close()
 
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         if self._planner.plan() != self._planned or schedule.is_due(self._check_at):
             self._check(schedule.now)
             schedule.wake_at(self._check_at)

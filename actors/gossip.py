@@ -45,7 +45,7 @@ from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.settings import Keys
 from smeg.membership.switchboard import Switchboard
 from smeg.moved import departed
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule
 
 COUNT_EVERY = 2.0
 """seconds between two reports of the counters."""
@@ -111,7 +111,6 @@ class GossipActor(Actor):
         self._count_at = self._measure_at = self._settled_at = 0.0
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
-        self._deadline: float | None = None
         self._beats = Beats(self._switchboard)
 
     @property
@@ -188,8 +187,7 @@ class GossipActor(Actor):
 
     def settle(self, now: float) -> Iterable[Message]:
         self._settled_at = now
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
+        return super().settle(now)
 
     def next_deadline(self) -> float | None:
         return 0.0 if self.transport.pending() else self._deadline
@@ -267,7 +265,7 @@ class GossipActor(Actor):
                 break
         return out + self._beats.read(self.transport, now)
 
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
         now = schedule.now
         out = [*self._handle_events(self.transport.act(schedule), now), *self._dial_backs.poll(schedule)]

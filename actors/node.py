@@ -36,7 +36,7 @@ from smeg.model.restored import REPLACED
 from smeg.model.static_clients import COMMANDS as STATIC_COMMANDS
 from smeg.moved import departed
 from smeg.paths.evictions import COMMAND as EVICTED
-from smeg.schedule import act_until_settled
+from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0
 """seconds. Writes are tried again every 5 s, so by then another one would have failed."""
@@ -101,7 +101,6 @@ class Node(Actor):
         self._rejoin_requests: list[m.Request] = []
         """Requests to join a mesh that this node is still leaving."""
         self._has_control_socket = False
-        self._deadline: float | None = None
 
     def fail(self, failure: Exception) -> None:
         """Nobody supervises the root actor. If it fails, the daemon ends with an error, so that the service manager
@@ -182,12 +181,8 @@ class Node(Actor):
                 return self._shut_down(None, now, stays)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        out, self._deadline = act_until_settled(self._supervisor.tick, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        return self._supervisor.tick(schedule)
 
     def _loaded(self, loaded: m.Loaded, now: float) -> Iterable[Message]:
         if self._supervisor.is_shutting_down:

@@ -16,7 +16,7 @@ from smeg.edges.system.host_routes import reaches
 from smeg.edges.system.tcp_probe import TcpProbe
 from smeg.model.device import MARK
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule
 
 POLL_EVERY = 0.1
 """seconds between two polls of a running probe."""
@@ -43,24 +43,16 @@ class ProberActor(Actor):
         self._networks = frozenset(networks)
         self._offered = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
-        self._deadline: float | None = None
         self._version = 0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
     def close(self) -> None:
         if self._probe is not None:
             self._probe.close()
 
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         out = self._check_routes(now) if schedule.is_due(self._check_at) else []
         if self._probe is not None and (self._probe.poll() or schedule.is_due(self._timeout_at)):

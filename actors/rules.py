@@ -27,7 +27,7 @@ from smeg.model.members import Members
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import known_entities
 from smeg.rules.signed_rules import SignedRules, rules_in, rules_of
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 30.0
 """seconds between two checks of the tables. A change that the kernel reports is checked sooner."""
@@ -84,7 +84,6 @@ class RulesActor(Actor):
         self._watch: HostWatch | None = None
         self._check_at: float | None = None
         self._paused_until = 0.0
-        self._deadline: float | None = None
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -112,20 +111,13 @@ class RulesActor(Actor):
                 self._check_at = max(now, self._paused_until)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
     def close(self) -> None:
         # The tables stay, because the interfaces may stay for the next daemon.
         if self._watch is not None:
             self.address.watch(())
             self._watch.close()
 
-    def _act(self, schedule: Schedule) -> Iterator[Message]:
+    def act(self, schedule: Schedule) -> Iterator[Message]:
         if schedule.is_due(self._check_at):
             for mesh in self._meshes.values():
                 mesh.changed = True

@@ -49,3 +49,21 @@ def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) 
         if not schedule.acted:
             return out, schedule.deadline
     return out, now
+
+
+class Scheduled:
+    """The base class of all cores and actors. A subclass writes `act`, and inherits `settle` and `next_deadline`."""
+
+    _deadline: float | None = None
+    """The earliest time that `act` has asked for in its last round."""
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        """Do what is due, and what the last messages have made necessary. Returns the messages to send."""
+        return ()
+
+    def settle(self, now: float) -> Iterable[Message]:
+        out, self._deadline = act_until_settled(self.act, now)
+        return out
+
+    def next_deadline(self) -> float | None:
+        return self._deadline

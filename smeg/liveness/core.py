@@ -10,6 +10,7 @@ Both write their results into `member_states`. `reports` passes these on to the 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from random import Random
 
 from smeg import messages as m
@@ -32,7 +33,7 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.liveness.reports import LivenessReports
 from smeg.model.rings import NOBODY
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule, Scheduled
 from smeg.wire import Word, pack, unpack
 
 __all__ = ["EMPTY_ROOT", "Heartbeat"]
@@ -43,7 +44,7 @@ STALL = 1.4
 """seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
 
 
-class Heartbeat:
+class Heartbeat(Scheduled):
     def __init__(self, mesh: str, own: NodeKey, detection: Detection, random: Random) -> None:
         self._own = own
         self._fast = detection.fast
@@ -64,7 +65,6 @@ class Heartbeat:
         self._inputs: tuple[object, ...] = ()
         """The members and their states at the last update of the recipients."""
         self._updated_at = -UPDATE_EVERY
-        self._deadline: float | None = None
 
     def begin(self, now: float) -> list[Message]:
         self._leadership.begin(now)
@@ -95,13 +95,9 @@ class Heartbeat:
                 return self._detector.announce_restart()
         return []
 
-    def settle(self, now: float) -> list[Message]:
+    def settle(self, now: float) -> Iterable[Message]:
         self._excuse_own_stall(now)
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
+        return super().settle(now)
 
     # Messages from other members.
 
@@ -211,7 +207,7 @@ class Heartbeat:
         """Whether the silence of others may be the fault of this peer's own line."""
         return self._recipients.is_peer and not self._local_health.works(now)
 
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
         out: list[Message] = []
         if self._fast:

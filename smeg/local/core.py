@@ -40,7 +40,7 @@ from smeg.local.settings import Keys, MeshSettings, Origin
 from smeg.local.static_client_host import StaticClientHost
 from smeg.model.stored import StoredMesh
 from smeg.moved import departed
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule, Scheduled
 
 ALONE = 3.0
 """Seconds after which a joiner becomes active even if no records of other members have arrived."""
@@ -48,7 +48,7 @@ ALONE = 3.0
 __getattr__ = departed(__name__)
 
 
-class Mesh:
+class Mesh(Scheduled):
     """`token` is required with `Origin.JOINED`. `wall` gives seconds since 1970."""
 
     def __init__(
@@ -73,7 +73,6 @@ class Mesh:
         self._joining: Joining | None = None
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
-        self._deadline: float | None = None
 
         progress = self._progress = Progress()
         saving = self._saving = Saving(stored)
@@ -155,13 +154,6 @@ class Mesh:
                 self._update(message, now)
         return []
 
-    def settle(self, now: float) -> list[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
     # Messages.
 
     def _update(self, message: Message, now: float) -> None:
@@ -196,7 +188,7 @@ class Mesh:
 
     # Timers.
 
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Do what is due, and publish the changes in this node's record and annexes."""
         progress = self._progress
         if progress.state is State.OVER:

@@ -36,7 +36,7 @@ from smeg.membership.range_digest import EMPTY
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import Rumours
 from smeg.model.members import Members
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule, Scheduled
 from smeg.wire import Word, pack, unpack
 
 HISTORY = "history"
@@ -56,7 +56,7 @@ ALARM_LASTS = 600.0
 """seconds without another `double-counter` after which the alarm is over."""
 
 
-class Membership:
+class Membership(Scheduled):
     """`identity` and `curve` are this node's secret keys, `wall` returns seconds since 1970, and `documents` were on
     disk.
 
@@ -98,7 +98,6 @@ class Membership:
         self._announced_annexes: Map[NodeKey, Map[str, Annex]] = Map()
         self._announced_authority = m.AuthorityChanged(mesh, {}, (), {})
         self._annexes_version = 0
-        self._deadline: float | None = None
         self._date = wall() // DAY
         """The date when the clock was last asked for it, in days since 1970."""
         self._alarm_over_at: float | None = None
@@ -158,13 +157,9 @@ class Membership:
         return {**answer, "documents": list(map(base64, history.documents(self.ledger)))} if documents else answer
 
     def settle(self, now: float) -> list[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out + self._announce()
+        return [*super().settle(now), *self._announce()]
 
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         out = self._send_rumours(schedule.now) if schedule.is_due(self._rumours.due_at) else []
         if schedule.is_due(self._rounds.due_at):
             out += self._begin_repair(schedule.now)

@@ -30,7 +30,7 @@ from smeg.paths.older.unfit_relays import UnfitRelays
 from smeg.paths.path_messages import Kind, PathMessage, forward, read
 from smeg.paths.preshared_keys import KeyNegotiator
 from smeg.paths.tcp_fallback import TcpFallback
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule, Scheduled
 
 MESSAGE_RATE, MESSAGE_BURST, SENDERS = 50.0, 200.0, 1024
 """messages that one member may bring per second, messages that it may bring at once, and the number of members whose
@@ -41,7 +41,7 @@ RELAYS_FOR = 600.0
 """Seconds after the last message between two other peers for which this node counts as their relay."""
 
 
-class Paths:
+class Paths(Scheduled):
     def __init__(
         self,
         mesh: str,
@@ -70,7 +70,6 @@ class Paths:
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
         """The number of the last message in which one member asked another for a direct path."""
         self._inherited: m.PathsInherited | None = None
-        self._deadline: float | None = None
         self._relays_until: float | None = None
         """Until when this node counts as the relay of other peers."""
         self._reported = m.PathsChanged(mesh, 0)
@@ -136,11 +135,7 @@ class Paths:
         """Packets between this node and a member, or packets that this node relays to it, pass the interface."""
         return [*self._direct.used(key, now), *self._unfit.used(key, now)]
 
-    def settle(self, now: float) -> list[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         out = self._detours.act(schedule)
         self._context.detours = self._detours.hops()
         out += self._direct.act(schedule)
@@ -169,9 +164,6 @@ class Paths:
     def end(self) -> list[Message]:
         """The last messages before this node's interface is removed."""
         return self._direct.end()
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
 
     def _receive(self, payload: bytes, sender: NodeKey, now: float) -> list[Message]:
         try:

@@ -37,7 +37,7 @@ from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused, bridged_around, name_doubled
 from smeg.routing.received_advertisements import AFTER_START
 from smeg.routing.routed_mesh import RoutedMesh
-from smeg.schedule import Schedule, act_until_settled
+from smeg.schedule import Schedule, Scheduled
 
 GRACE = 3.0
 """seconds after the start of a mesh in which nothing is advertised there while other meshes are still starting.
@@ -50,7 +50,7 @@ EXPIRY_EVERY = 60.0
 """seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
 
 
-class RoutingTable:
+class RoutingTable(Scheduled):
     """`wall` returns seconds since 1970."""
 
     def __init__(
@@ -72,7 +72,6 @@ class RoutingTable:
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._version = 0
         self._expiry_at: float | None = None
-        self._deadline: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
 
     # The interface of a core.
@@ -123,14 +122,7 @@ class RoutingTable:
                 return self._reconfigure(message.routes)
         return []
 
-    def settle(self, now: float) -> list[Message]:
-        out, self._deadline = act_until_settled(self._act, now)
-        return out
-
-    def next_deadline(self) -> float | None:
-        return self._deadline
-
-    def _act(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
         overlays = frozenset(map(overlay_prefix, self._meshes))
         for mesh in sorted(self._dirty & self._meshes.keys() if overlays == self._overlays else self._meshes):
