@@ -9,6 +9,8 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from smeg.schedule import Schedule
+
 MAX_UNSENT = 64 * 1024
 """bytes that a client has not read yet. Above this number no more of its requests are read."""
 READ_SIZE = 1024
@@ -80,11 +82,14 @@ class TcpServer:
         return min([*timeouts, *([self._paused_until] if self._paused_until is not None else [])], default=None)
 
     def tick(self, now: float) -> None:
-        """Close the connections whose timeout has passed."""
+        self.act(Schedule(now))
+
+    def act(self, schedule: Schedule) -> None:
+        """Close the connections whose timeout has passed, and accept new ones again after a pause."""
         for connection in self.connections:
-            if now >= connection.since + self._timeout:
+            if schedule.is_due(connection.since + self._timeout):
                 self._disconnect(connection)
-        if self._paused_until is not None and now >= self._paused_until:
+        if schedule.is_due(self._paused_until):
             self._paused_until = None
             self._epoll.register(self._listener, select.EPOLLIN)
 
