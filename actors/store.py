@@ -1,13 +1,19 @@
-"""The actor that owns the disk. It writes what other actors want to keep, and tells them when it is on disk.
+"""The actor that owns the state folder. It saves what other actors send it, and answers when that is on disk.
 
-Documents of other nodes are collected until the inbox is empty, and then written in one transaction. If that fails,
-they are kept and written later. The node's own documents are written at once, because another actor waits for them.
+- This node's own documents (`SaveOwn`) and the keys of a mesh (`SaveMesh`) are written immediately, because the sender
+  waits for `Saved` or `SaveFailed`.
+- Documents from the Membership actor (`Learned`) are collected until the inbox is empty, and then written in one
+  transaction for each mesh. If the disk fails, they stay in memory, and the write is retried.
+
+Every error of the disk also goes to the Node actor, which shows it in `status`. `smeg/edges/disk/store.py` does the
+reading and writing.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Protocol
 
@@ -17,10 +23,12 @@ from actors.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
+from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.model.stored import Ended, StoredMesh
+from smeg.schedule import Schedule
 
-TRY_AGAIN = 5.0
+RETRY_INTERVAL = 5.0
 """seconds from a failed write until the next attempt."""
 
 
@@ -32,8 +40,6 @@ class Disk(Protocol):
     def load_mesh(self, mesh: str) -> StoredMesh: ...
 
     def save_mesh(self, mesh: StoredMesh) -> None: ...
-
-    def save_documents(self, mesh: str, documents: tuple[bytes, ...]) -> None: ...
 
     def replace_documents(
         self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]
@@ -52,9 +58,26 @@ class Disk(Protocol):
     def forget_root(self, mesh: str) -> None: ...
 
     def only_here(self) -> frozenset[str]: ...
+
     def roots_only_here(self) -> frozenset[str]: ...
 
     def close(self) -> None: ...
+
+
+@dataclass(slots=True)
+class _PendingWrite:
+    """The changes to the documents of one mesh that are not on disk yet."""
+
+    obsolete: set[bytes] = field(default_factory=set)
+    """Hashes of the documents to delete."""
+    added: dict[bytes, bytes] = field(default_factory=dict)
+    """The documents to add afterwards, by hash."""
+
+    def merge(self, learned: m.Learned) -> None:
+        self.obsolete.update(learned.obsolete)
+        for digest in learned.obsolete:
+            self.added.pop(digest, None)
+        self.added.update((document_hash(raw), raw) for raw in learned.documents)
 
 
 class StoreActor(Actor):
@@ -64,9 +87,10 @@ class StoreActor(Actor):
         super().__init__(runtime)
         self._open_disk = open_disk
         self._disk: Disk | None = None
-        self._learned: dict[str, tuple[list[bytes], list[bytes]]] = {}
-        self._retry_at: float | None = None
-        self._only_here = m.KeysOnlyHere(0, frozenset())
+        self._pending: dict[str, _PendingWrite] = {}
+        """By mesh."""
+        self._write_at: float | None = None
+        self._keys_only_here = m.KeysOnlyHere(0, frozenset())
 
     @property
     def disk(self) -> Disk:
@@ -81,44 +105,36 @@ class StoreActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.SaveMesh(mesh, ticket, forget_root):
-                return [
-                    *self._save(mesh.id, ticket, lambda: self._save_mesh(mesh, forget_root)),
-                    *self._report_keys_only_here(),
-                ]
+                answer = self._save(mesh.id, ticket, lambda: self._save_mesh(mesh, forget_root))
+                return [*answer, *self._report_keys_only_here()]
             case m.SaveOwn(mesh_id, documents, ticket):
-                return self._save(mesh_id, ticket, lambda: self.disk.save_documents(mesh_id, documents))
+                return self._save(mesh_id, ticket, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.Learned():
-                learned, replaced = self._learned.setdefault(message.mesh, ([], []))
-                learned += message.documents
-                replaced += message.obsolete
+                self._pending.setdefault(message.mesh, _PendingWrite()).merge(message)
+                if self._write_at is None:
+                    self._write_at = now
             case m.EndpointsWorked(mesh_id, endpoints):
-                # Without these endpoints, the next daemon only needs more time.
+                # An error is not reported: without these endpoints, the next daemon only needs longer to connect.
                 with suppress(LocalError):
                     self.disk.save_worked(mesh_id, endpoints)
             case m.LoadMesh(mesh_id):
-                return self._load(mesh_id)
+                return self._load(mesh_id, now)
             case m.ForgetMesh(mesh_id, ended):
                 return [*self._forget(mesh_id, ended), *self._report_keys_only_here()]
             case m.TakeBackup(ticket):
-                return self._back_up(ticket)
+                return self._back_up(ticket, now)
             case m.NoteBackup(ticket, meshes):
-                return self._note(ticket, lambda: self.disk.note_backup(meshes))
+                return self._mark_keys_as_copied(ticket, lambda: self.disk.note_backup(meshes))
             case m.NoteExport(ticket, mesh_id):
-                return self._note(ticket, lambda: self.disk.note_export(mesh_id))
+                return self._mark_keys_as_copied(ticket, lambda: self.disk.note_export(mesh_id))
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        if not self._learned or (self._retry_at is not None and now < self._retry_at):
-            return []
-        self._retry_at = None
-        return self._write_learned(now)
-
-    def next_deadline(self) -> float | None:
-        return self._retry_at
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        return self._write_pending(schedule.now) if schedule.is_due(self._write_at) else []
 
     def close(self) -> None:
         if self._disk is not None:
-            list(self._write_learned(self.runtime.now()))
+            self._write_pending(self.runtime.now())
             self._disk.close()
 
     def _save(self, mesh: str, ticket: int, write: Callable[[], None]) -> Iterable[Message]:
@@ -133,46 +149,45 @@ class StoreActor(Actor):
             self.disk.forget_root(mesh.id)
         self.disk.save_mesh(mesh)
 
-    def _write_learned(self, now: float) -> Iterable[Message]:
-        for mesh, (documents, obsolete) in list(self._learned.items()):
+    def _write_pending(self, now: float) -> list[Message]:
+        self._write_at = None
+        for mesh, pending in list(self._pending.items()):
             try:
-                self.disk.replace_documents(mesh, tuple(obsolete), tuple(documents))
+                self.disk.replace_documents(mesh, tuple(sorted(pending.obsolete)), tuple(pending.added.values()))
             except LocalError as error:
-                if error.problem.code == "mesh-unknown":
-                    del self._learned[mesh]
-                    continue
-                self._retry_at = now + TRY_AGAIN
-                return [m.StoreFailed(mesh, error.problem)]
-            del self._learned[mesh]
+                # Documents may still arrive for a mesh that was just forgotten. They are dropped.
+                if error.problem.code != "mesh-unknown":
+                    self._write_at = now + RETRY_INTERVAL
+                    return [m.StoreFailed(mesh, error.problem)]
+            del self._pending[mesh]
         return []
 
-    def _load(self, mesh: str) -> Iterable[Message]:
+    def _load(self, mesh: str, now: float) -> Iterable[Message]:
+        self._write_pending(now)
         try:
-            list(self._write_learned(self.runtime.now()))
             return [m.MeshLoaded(self.disk.load_mesh(mesh))]
         except LocalError as error:
             return [m.StoreFailed(mesh, error.problem)]
 
     def _forget(self, mesh: str, ended: Ended | None) -> Iterable[Message]:
-        self._learned.pop(mesh, None)
+        self._pending.pop(mesh, None)
         try:
             kept = self.disk.forget_mesh(mesh, ended)
         except LocalError as error:
             return [m.StoreFailed(mesh, error.problem), m.MeshForgotten(mesh)]
         return [m.MeshForgotten(mesh, str(kept or ""))]
 
-    def _back_up(self, ticket: int) -> Iterable[Message]:
+    def _back_up(self, ticket: int, now: float) -> Iterable[Message]:
+        self._write_pending(now)
         try:
-            # The backup should also have the documents that were learned last.
-            list(self._write_learned(self.runtime.now()))
             only_here = sorted(self.disk.only_here())
             return [m.Reply(ticket, {"archive": str(self.disk.take_backup()), "meshes": only_here})]
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
 
-    def _note(self, ticket: int, note: Callable[[], None]) -> Iterable[Message]:
+    def _mark_keys_as_copied(self, ticket: int, write_mark: Callable[[], None]) -> Iterable[Message]:
         try:
-            note()
+            write_mark()
         except LocalError as error:
             return [m.Reply(ticket, problem=error.problem)]
         return [m.Reply(ticket, {}), *self._report_keys_only_here()]
@@ -180,10 +195,12 @@ class StoreActor(Actor):
     def _report_keys_only_here(self) -> Iterable[Message]:
         """Report which keys exist only on this node, if that has changed."""
         try:
-            found = self.disk.only_here(), self.disk.roots_only_here()
+            meshes = self.disk.only_here()
+            roots = self.disk.roots_only_here()
         except LocalError:
             return []
-        if found == (self._only_here.meshes, self._only_here.roots):
+        last = self._keys_only_here
+        if meshes == last.meshes and roots == last.roots:
             return []
-        self._only_here = m.KeysOnlyHere(self._only_here.version + 1, *found)
-        return [self._only_here]
+        self._keys_only_here = m.KeysOnlyHere(last.version + 1, meshes, roots)
+        return [self._keys_only_here]

@@ -33,6 +33,8 @@ from smeg.errors import RemoteError
 
 MAX_SETTING = 120
 """characters of a setting's name."""
+MAX_EVICTION_REASON = 4096
+"""bytes that are read."""
 HISTORY_LISTS = 16
 """lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
 
@@ -122,6 +124,14 @@ class Revocation(AdminDocument):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeEviction(Revocation):
+    @property
+    def reason(self) -> str:
+        """The reason that the admin gave. Empty if it is not printable here: the eviction counts anyway."""
+        try:
+            return self.document.fields().text("reason", MAX_EVICTION_REASON, "")
+        except RemoteError:
+            return ""
+
     def ends(self, certified: CertifiedNode) -> bool:
         """Whether this ends a certificate of the evicted node. The node may have made several with one invitation, so
         all of these end, whatever their serial numbers."""

@@ -101,9 +101,7 @@ def _admin_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
                 detail = "it had expired" if expired else ""
                 yield HistoryEntry(at, "token-cancelled", document.invite[:PREFIX_BYTES], signer, detail)
             case NodeEviction() if not isinstance(document, LastingEviction):
-                yield HistoryEntry(
-                    at, "evicted", document.node, signer, document.document.fields().text("reason", 4096, "")
-                )
+                yield HistoryEntry(at, "evicted", document.node, signer, document.reason)
     for admin in ledger.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.

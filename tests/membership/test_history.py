@@ -13,9 +13,11 @@ import pytest
 from scenarios.simulated.simulation import Host
 from smeg.cli.history import verify_history
 from smeg.documents.keys import base64, from_base64
-from smeg.documents.removes import Remove
+from smeg.documents.removes import Remove, seal_evict
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
+from smeg.membership.history import entries
+from tests.builders import MadeMesh, NodeLedger
 from tests.local.worlds import UntracedWorld
 
 Happened = list[tuple[str, str, str]]
@@ -114,3 +116,13 @@ def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
         write(tmp_path / "forged", answer, [forged if each == evict else each for each in documents]), None
     )
     assert (found["missing"], found["invalid"]) == (1, 1)
+
+
+@pytest.mark.parametrize("reason", ["two\nlines", "\U000e0080", "long" * 2000], ids=["newline", "unassigned", "long"])
+def test_an_eviction_is_listed_although_its_reason_cannot_be_shown(reason: str) -> None:
+    """A newer Python knows more printable characters, so an honest admin can sign such a reason."""
+    mesh = MadeMesh("history")
+    node, ledger = mesh.founder(), NodeLedger(mesh.id)
+    eviction = seal_evict(mesh.id, node.key, node.serial, mesh.admin, mesh.admin_seed, frozenset(), reason)
+    ledger.take([*node.documents(), eviction.raw])
+    assert [entry.detail for entry in entries(ledger.ledger) if entry.what == "evicted"] == [""]

@@ -1,0 +1,52 @@
+"""The Store actor: which documents it leaves on disk, and when it retries a write."""
+
+from __future__ import annotations
+
+from actors.store import RETRY_INTERVAL, StoreActor
+from actors.virtual import VirtualRuntime
+from scenarios.simulated.stand_ins import MemoryDisk
+from smeg import messages as m
+from smeg.documents.signing import document_hash
+from tests.edges.stores import ID, mesh, seed
+
+
+def started() -> tuple[StoreActor, MemoryDisk]:
+    disk = MemoryDisk(seed(1), seed(2))
+    disk.save_mesh(mesh())
+    actor = StoreActor(VirtualRuntime(1).host("host"), lambda: disk)
+    actor.begin(0.0)
+    return actor, disk
+
+
+def test_a_document_that_is_replaced_before_it_is_written_stays_off_the_disk() -> None:
+    actor, disk = started()
+    actor.handle(m.Learned(ID, (b"first", b"needed again")), 0.0)
+    actor.handle(m.Learned(ID, (b"second",), (document_hash(b"first"), document_hash(b"needed again"))), 0.0)
+    actor.handle(m.Learned(ID, (b"needed again",)), 0.0)
+    actor.settle(0.0)
+    assert disk.load_mesh(ID).documents == (b"second", b"needed again")
+
+
+def test_a_failed_write_is_reported_and_retried() -> None:
+    actor, disk = started()
+    disk.is_full = True
+    actor.handle(m.Learned(ID, (b"first",)), 0.0)
+    assert [type(message) for message in actor.settle(0.0)] == [m.StoreFailed]
+    disk.is_full = False
+    actor.handle(m.Learned(ID, (b"second",)), 1.0)
+    actor.settle(1.0)
+    assert disk.load_mesh(ID).documents == ()
+    assert actor.next_deadline() == RETRY_INTERVAL
+    actor.settle(RETRY_INTERVAL)
+    assert disk.load_mesh(ID).documents == (b"first", b"second")
+    assert actor.next_deadline() is None
+
+
+def test_the_actor_sleeps_when_the_mesh_of_a_failed_write_is_gone() -> None:
+    actor, disk = started()
+    disk.is_full = True
+    actor.handle(m.Learned(ID, (b"document",)), 0.0)
+    actor.settle(0.0)
+    actor.handle(m.ForgetMesh(ID), 1.0)
+    assert list(actor.settle(RETRY_INTERVAL)) == []
+    assert actor.next_deadline() is None
