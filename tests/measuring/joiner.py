@@ -33,8 +33,10 @@ from tests.measuring.processes import processor_seconds, resident_mib
 MESH = "large"
 LIMIT = 120.0
 """seconds that anything may take."""
-REST, IDLE = 15.0, 30.0
-"""seconds of rest before a daemon counts as idle, and seconds for which it is watched."""
+REST = 45.0
+"""seconds after the join until the mesh is calm."""
+IDLE = 120.0
+"""seconds for which the idle daemon is watched: from one epoch of a calm mesh to the next."""
 RUNS = 10
 """how often a command is typed. The median counts."""
 PROGRAMS = Path(sys.executable).parent
@@ -118,7 +120,7 @@ def measure(members: int) -> Iterator[tuple[str, str]]:
         holder.start(processes)
         until(lambda: holder.knows(members), "the first daemon has read its disk")
         joiner.start(processes)
-        neighbours.everybody = tuple(sorted({*everybody, joiner.key}))
+        neighbours.add_member(joiner.key)
         token = holder.ask("invite", mesh=MESH)["token"]
         began, used = time.monotonic(), processor_seconds(joiner.pid)
         joiner.ask("join-mesh", token=token)

@@ -2,8 +2,8 @@
 one thread, with very little of the code of a node.
 
 They send what real members would send in a mesh where nothing happens: heartbeats with the same state as the daemon's
-own, epochs whose answers from all members come together within a second, and the first messages of repairs. So the
-daemons have the same connections and the same work as if all members were running.
+own, answers to pings, epochs whose answers from all members come together within a second, and the first messages of
+repairs. So the daemons have the same connections and the same work as if all members were running.
 """
 
 from __future__ import annotations
@@ -27,6 +27,8 @@ from smeg.documents.tokens import Contact
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Transport
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
+from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
+from smeg.liveness.recipients import PRIMARY_OBSERVERS
 from smeg.liveness.refresh import read
 from smeg.messages import Channel
 from smeg.model.members import Ranks
@@ -34,12 +36,13 @@ from smeg.model.rings import Rings
 from smeg.schedule import Schedule
 from smeg.wire import Word, pack, unpack
 
-EPOCH_EVERY = 5.0
+INTERVAL = 5.0
+"""seconds: the default of `heartBeatInterval`."""
 REPAIR_EVERY = 10.0
 DIAL_EVERY = 0.5
 GATHERING = ((0.0, 0.01), (0.25, 0.3), (0.5, 0.8), (0.75, 0.97), (1.0, 1.0))
 """seconds after the beginning of an epoch, and the share of all answers that are known by then."""
-AT_ONCE = 2
+REPORTERS = 2
 """neighbours that report the answers to a daemon at each of these moments. At the beginning of an epoch, all neighbours
 do."""
 NEIGHBOURS = 6
@@ -61,7 +64,7 @@ class Neighbours:
     """`with Neighbours(...)`: the neighbours run until the end of the block.
 
     `daemons` has the contacts of the real daemons, which are members or will join. `everybody` has the keys of all
-    members in order. It must be replaced when a member joins.
+    members in order.
     """
 
     def __init__(
@@ -70,7 +73,8 @@ class Neighbours:
         self._mesh = mesh
         self._daemons = daemons
         people = {person.key: person for person in others}
-        self.everybody = tuple(everybody)
+        self._everybody = tuple(everybody)
+        self._changed_at = time.monotonic()
         self._rings = Rings.of(tuple(sorted({*people, *daemons})))
         near = {key for daemon in daemons for key in self._near(daemon)} - daemons.keys()
         self._people = {key: people[key] for key in near}
@@ -81,12 +85,13 @@ class Neighbours:
         self._beats: dict[NodeKey, Beat] = {}
         """The last heartbeat of each daemon. Its neighbours send the same one to it, but with a stall of 0."""
         self._epoch = 0
-        self._holders = {daemon.curve: key for key, daemon in daemons.items()}
-        self._agenda: list[tuple[float, int, Callable[[], None]]] = []
+        self._daemon_keys = {daemon.curve: key for key, daemon in daemons.items()}
+        self._timers: list[tuple[float, int, Callable[[], None]]] = []
         self._count = itertools.count()
 
-    def __len__(self) -> int:
-        return len(self._people)
+    def add_member(self, key: NodeKey) -> None:
+        self._everybody = tuple(sorted({*self._everybody, key}))
+        self._changed_at = time.monotonic()
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -105,60 +110,63 @@ class Neighbours:
 
     def _run(self) -> None:
         limits = Limits()
-        self._lines = {
+        self._transports = {
             key: Transport(person.curve, person.address, GOSSIP_PORT, limits, self._random)
             for key, person in self._people.items()
         }
         poller = select.poll()
-        for line in self._lines.values():
-            line.admit(frozenset(self._holders))
-            poller.register(line.descriptor(), select.POLLIN)
+        for transport in self._transports.values():
+            transport.admit(frozenset(self._daemon_keys))
+            poller.register(transport.descriptor(), select.POLLIN)
         now = time.monotonic()
-        for key in self._lines:
+        for key in self._transports:
             self._after(self._random.random() * BEAT_EVERY, partial(self._beat, key))
             self._after(self._random.random() * REPAIR_EVERY, partial(self._repair, key))
-        self._after(EPOCH_EVERY, self._begin_epoch)
+        self._after(INTERVAL, self._begin_epoch)
         self._dial()
         self._ready.set()
         while not self._stop.is_set():
-            poller.poll(max(0.0, min(self._agenda[0][0] - now, 0.2)) * 1000)
+            poller.poll(max(0.0, min(self._timers[0][0] - now, 0.2)) * 1000)
             now = time.monotonic()
-            for line in self._lines.values():
-                self._read(line, now)
-            while self._agenda[0][0] <= now:
-                heapq.heappop(self._agenda)[2]()
-        for line in self._lines.values():
-            line.close()
+            for own in self._transports:
+                self._read(own, now)
+            while self._timers[0][0] <= now:
+                heapq.heappop(self._timers)[2]()
+        for transport in self._transports.values():
+            transport.close()
 
     def _after(self, seconds: float, act: Callable[[], None]) -> None:
-        heapq.heappush(self._agenda, (time.monotonic() + seconds, next(self._count), act))
+        heapq.heappush(self._timers, (time.monotonic() + seconds, next(self._count), act))
 
-    def _read(self, line: Transport, now: float) -> None:
-        for inbound in line.receive(now).messages:
-            sender = self._holders.get(inbound.curve)
+    def _read(self, own: NodeKey, now: float) -> None:
+        transport = self._transports[own]
+        for inbound in transport.receive(now).messages:
+            sender = self._daemon_keys.get(inbound.curve)
             if sender is None or inbound.channel != Channel.HEARTBEAT.value:
                 continue
             if inbound.payload[:1] == Word.BEAT.value and len(inbound.payload) == BEAT_BYTES:
                 self._beats[sender] = Beat.unpack(inbound.payload)
+            elif inbound.payload[:1] == Word.PING.value:
+                self._send(own, sender, Channel.HEARTBEAT, pack(Word.PONG, []))
             elif inbound.payload[:1] == Word.REFRESH.value:
                 self._epoch = max(self._epoch, read(unpack(inbound.payload)[1])[0])
-        line.act(Schedule(now))
+        transport.act(Schedule(now))
 
     def _send(self, own: NodeKey, to: NodeKey, channel: Channel, payload: bytes) -> None:
-        self._lines[own].send(self._daemons[to].curve, self._mesh, channel.value, payload)
+        self._transports[own].send(self._daemons[to].curve, self._mesh, channel.value, payload)
 
     def _dial(self) -> None:
         """Each neighbour connects to the daemons to which it sends heartbeats."""
         self._after(DIAL_EVERY, self._dial)
-        for own, line in self._lines.items():
+        for own, transport in self._transports.items():
             for observer in self._rings.observers(own):
                 daemon = self._daemons.get(observer)
-                if daemon is not None and not line.reaches(daemon.curve):
-                    line.redial(daemon.curve, daemon.endpoints, None, time.monotonic())
+                if daemon is not None and not transport.reaches(daemon.curve):
+                    transport.redial(daemon.curve, daemon.endpoints, None, time.monotonic())
 
     def _beat(self, own: NodeKey) -> None:
         self._after(BEAT_EVERY, partial(self._beat, own))
-        for daemon in self._rings.observers(own):
+        for daemon in self._rings.observers(own)[:PRIMARY_OBSERVERS]:
             if daemon in self._beats:
                 beat = replace(self._beats[daemon], stall=0.0)
                 self._send(own, daemon, Channel.HEARTBEAT, beat.pack(Word.BEAT.value))
@@ -173,17 +181,18 @@ class Neighbours:
                 self._send(own, daemon, Channel.MEMBERSHIP, pack(Word.ROOT, [beat.root]))
 
     def _begin_epoch(self) -> None:
-        self._after(EPOCH_EVERY, self._begin_epoch)
+        is_calm = time.monotonic() > self._changed_at + (CALM_AFTER_INTERVALS + 1) * INTERVAL
+        self._after(CALM_INTERVALS * INTERVAL if is_calm else INTERVAL, self._begin_epoch)
         self._epoch += 1
         for after, share in GATHERING:
-            self._after(after, partial(self._tell, share, AT_ONCE if after else NEIGHBOURS))
+            self._after(after, partial(self._send_answers, share, REPORTERS if after else NEIGHBOURS))
 
-    def _tell(self, share: float, count: int) -> None:
-        ranks = Ranks.of(self.everybody)
+    def _send_answers(self, share: float, count: int) -> None:
+        ranks = Ranks.of(self._everybody)
         bits = sum(1 << rank for rank in range(len(ranks)) if self._random.random() < share)
         answers = _BITMAP.pack(self._epoch, 0) + bits.to_bytes(ranks.size, "little")
         payload = pack(Word.REFRESH, [_EPOCH.pack(self._epoch) + ranks.tag, answers])
         for daemon in self._daemons:
-            near = [key for key in self._rings.neighbours(daemon) if key in self._lines]
+            near = [key for key in self._rings.neighbours(daemon) if key in self._transports]
             for own in self._random.sample(near, min(count, len(near))):
                 self._send(own, daemon, Channel.HEARTBEAT, payload)
