@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import os
 import shutil
+import statistics
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 
 from scenarios.real.hosts import Host, World
@@ -26,8 +28,13 @@ PATIENCE = 60.0
 """seconds. If something has not happened by then, it counts as never happening."""
 TRANSFER = 2
 """seconds for which a host sends as much data as it can."""
-LOOK = 0.02
-PING_ALL = ["xargs", "-P20", "-n1", "ping", "-n", "-q", "-c1", "-W1"]
+POLL_EVERY = 0.02
+PING_ALL = ["xargs", "-P20", "-n1", "ping", "-n", "-q", "-c1", "-i0.1", "-w1"]
+"""Pings each address of its input ten times a second, until it answers."""
+MOST_TRIALS = 5
+"""How many hosts join one after another, and how many are cut off. The median counts."""
+PAUSE = 3.3
+"""seconds between two trials. It is no whole number, so that they begin at different times between two heartbeats."""
 
 Figures = Iterator[tuple[str, str]]
 
@@ -45,24 +52,42 @@ def measure(count: int) -> Figures:
 
 def _measure(program: Program, hosts: Sequence[Host]) -> Figures:
     program.prepare(hosts)
-    *first, last = hosts
+    trials = max(1, min(MOST_TRIALS, len(hosts) // 4))
+    first, joiners = hosts[:-trials], hosts[-trials:]
     for host in first:
         program.start(host)
     _wait_until(lambda: _pings_all(program, first[0], first[1:]), "the first hosts reach each other")
-    began = time.monotonic()
-    program.start(last)
-    if program.address(last):
-        _wait_until(lambda: _pings_all(program, last, first), "the last host reaches all")
-        yield "the last host starts, joins, and pings all", f"{time.monotonic() - began:.1f} s"
+    joins = [_join(program, host, hosts[: hosts.index(host)]) for host in joiners]
+    has_tunnels = bool(program.address(first[0]))
+    if has_tunnels:
+        yield "one more host starts, joins, and pings all", _median(joins)
     time.sleep(SETTLE)
     yield from _idle(program, hosts)
-    if program.address(last):
-        yield "one TCP connection", f"{speed(first[0], last, program.address(last), TRANSFER):,.0f} Mbit/s"
-    killed, cut_off, *living = hosts[1:]
+    if has_tunnels:
+        yield "one TCP connection", f"{speed(first[0], hosts[-1], program.address(hosts[-1]), TRANSFER):,.0f} Mbit/s"
+    *living, killed = hosts
     program.daemons[killed].kill9()
-    yield "a daemon was killed, and all know it", _known(program, killed, [hosts[0], cut_off, *living])
-    cut_off.run(["ip", "link", "set", "eth0", "down"])
-    yield "a host was cut off, and all know it", _known(program, cut_off, [hosts[0], *living])
+    yield "a daemon was killed, and all know it", _median([_seconds_until_known(program, killed, living)])
+    detections: list[float] = []
+    while len(detections) < trials and inf not in detections:
+        time.sleep(PAUSE)
+        cut_off = living.pop()
+        cut_off.run(["ip", "link", "set", "eth0", "down"])
+        detections.append(_seconds_until_known(program, cut_off, living))
+    yield "a host was cut off, and all know it", _median(detections)
+
+
+def _median(seconds: Sequence[float]) -> str:
+    return f"over {PATIENCE:g} s" if inf in seconds else f"{statistics.median(seconds):.2f} s"
+
+
+def _join(program: Program, host: Host, others: Sequence[Host]) -> float:
+    """Start the daemon of a host. Returns the seconds until all others have answered its pings."""
+    time.sleep(PAUSE)
+    began = time.monotonic()
+    program.start(host)
+    _wait_until(lambda: _pings_all(program, host, others), f"{host.name} reaches all")
+    return time.monotonic() - began
 
 
 def _pings_all(program: Program, host: Host, others: Sequence[Host]) -> bool:
@@ -75,7 +100,7 @@ def _wait_until(holds: Callable[[], bool], what: str) -> None:
     while not holds():
         if time.monotonic() > until:
             raise TimeoutError(f"not within {PATIENCE:g} s: {what}")
-        time.sleep(LOOK)
+        time.sleep(POLL_EVERY)
 
 
 def _idle(program: Program, hosts: Sequence[Host]) -> Figures:
@@ -89,8 +114,8 @@ def _idle(program: Program, hosts: Sequence[Host]) -> Figures:
     yield "memory of the daemon", f"{memory:.0f} MiB"
 
 
-def _known(program: Program, victim: Host, others: Sequence[Host]) -> str:
-    """How long it takes until all these hosts think another one dead."""
+def _seconds_until_known(program: Program, victim: Host, others: Sequence[Host]) -> float:
+    """How long it takes until all these hosts think the victim dead; `inf` if that does not happen."""
     began = time.monotonic()
     waiting = list(others)
     while waiting and time.monotonic() < began + PATIENCE:
@@ -98,8 +123,8 @@ def _known(program: Program, victim: Host, others: Sequence[Host]) -> str:
         if program.thinks_dead(waiting[-1], victim):
             waiting.pop()
         else:
-            time.sleep(LOOK)
-    return f"over {PATIENCE:g} s" if waiting else f"{time.monotonic() - began:.2f} s"
+            time.sleep(POLL_EVERY)
+    return inf if waiting else time.monotonic() - began
 
 
 def _sent(host: Host) -> int:

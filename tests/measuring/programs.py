@@ -16,6 +16,7 @@ from typing import Any
 
 from scenarios.real.hosts import HOME, Host, Process, World
 from smeg.edges.serving.control import call
+from smeg.errors import LocalError
 
 MESH = "beside"
 OVERLAY_4 = IPv4Address("10.99.0.0")
@@ -73,7 +74,7 @@ class Smegmesh(Program):
     def start(self, host: Host) -> None:
         self.daemons[host] = host.start(["smeg-node", "--config", "node.yaml"])
         until = time.monotonic() + ANSWER
-        while not _socket(host).exists():
+        while not _answers(host):
             if time.monotonic() > until or not self.daemons[host].running:
                 raise TimeoutError(f"smeg-node of {host.name} does not start")
             time.sleep(0.01)
@@ -98,6 +99,13 @@ class Smegmesh(Program):
 
 def _socket(host: Host) -> Path:
     return host.folder.parent / "smegmesh" / "control.sock"
+
+
+def _answers(host: Host) -> bool:
+    try:
+        return bool(ask(host, "status"))
+    except LocalError:
+        return False
 
 
 def ask(host: Host, command: str, **arguments: object) -> dict[str, Any]:
