@@ -7,10 +7,12 @@ folders are layers: each one imports only from those below it.
     edges                 sockets, WireGuard, the disk, the resolver
     answers               status, events, metrics and graphs for people and programs
     liveness, local       the detection of dead members; this node's own part in a mesh
+    paths                 agreements with single members on a path
+    rules, tunnels        who may reach whom; whether tunnels answer, and relaying
     names, routing        the DNS zone; routes between meshes
     membership            the members of a mesh
-    config, device        the configuration file; the plan of an interface
-    messages              all messages between actors
+    device                the plan of an interface
+    config, messages      the configuration file; all messages between actors
     model                 the values in the messages
     documents             the documents that nodes sign
 

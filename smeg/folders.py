@@ -1,4 +1,4 @@
-"""The default places of a node's files: everything that the command line needs from the configuration.
+"""The default paths of a node's folders and files.
 
 Source: XDG Base Directory Specification 0.8.
 """
@@ -29,7 +29,7 @@ def usual_folders(root: bool, environ: Mapping[str, str]) -> tuple[Path, Path]:
 
 
 def usual_config(root: bool, environ: Mapping[str, str]) -> Path:
-    """The place for a new configuration file."""
+    """The path for a new configuration file."""
     own = None if root else _xdg(environ, "XDG_CONFIG_HOME", ".config")
     # A user without a home is a service, and services have their configuration in /etc.
     return (own or Path("/etc")) / "smegmesh" / _CONFIG

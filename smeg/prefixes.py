@@ -32,9 +32,9 @@ class Prefix(IPv6Network):
 
 
 @lru_cache(maxsize=REMEMBERED)
-def prefix(low: int, length: int) -> IPv6Network:
+def prefix(first_address: int, length: int) -> IPv6Network:
     """The prefix with this length that begins at this address. Usually the same object for the same numbers."""
-    return Prefix((low, length))
+    return Prefix((first_address, length))
 
 
 @lru_cache(maxsize=REMEMBERED)

@@ -11,7 +11,7 @@ from math import inf
 from smeg.core import Message
 
 MOST_ROUNDS = 100
-"""rounds at one time, after which a core is woken again at once. So a time that is always due cannot stop it."""
+"""How often `act` is called in a row. Then the inbox has its turn, so a time that is always due blocks nothing."""
 
 
 class Schedule:

@@ -12,17 +12,17 @@ from enum import Enum, unique
 from smeg.errors import RemoteError
 
 VERSION = 6
-"""The version of the gossip protocol that this program supports. Each node has it in its record. Release 1 does not,
-which means 1.
+"""The version of the gossip protocol that this program supports. Each node has it in its record. A record without
+it is of version 1.
 
-It grows with every new word on which others may rely. Nodes drop words that they do not know. So a node with a lower
-version is sent no message that it would have to understand. After a downgrade, a record may still have the newer
-version.
+It grows with every new kind of payload on which others may rely. Nodes drop kinds that they do not know. So a node with
+a lower version is sent no message that it would have to understand. After a downgrade, a record may still have the
+newer version.
 """
 CALM_SINCE = 5
 """Nodes with a lower version expect an epoch in every interval, and a heartbeat per second from each client."""
 END_TO_END_SINCE = 6
-"""Nodes with a lower version have no tunnel with members that they reach through another one. That one decrypts their
+"""Nodes with a lower version have no tunnel with members that they reach through a relay. The relay decrypts their
 packets."""
 MAX_VERSION = 65_535
 MAX_PAYLOAD = 60_000
@@ -38,7 +38,7 @@ class Word(bytes, Enum):
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""
     STATE = b"S"
-    """The same, with all documents of the sender, for a node that knew nothing. Nobody else needs to hear of them."""
+    """All documents of the sender, in the same order, for a node with an empty replica. They are not passed on."""
     ROOT = b"R"
     """The digest of the sender's whole replica, 8 bytes. It begins a repair."""
     PARTS = b"P"
@@ -49,7 +49,7 @@ class Word(bytes, Enum):
     NEED = b"N"
     """Node keys or their beginnings. Asks for all documents of these nodes, with their certificates."""
     WANT = b"W"
-    """The same, but without certificates."""
+    """Node keys or their beginnings. Asks for all documents of these nodes, without certificates."""
     HELD = b"H"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other documents,
     without certificates. If the receiver lacks any of these annexes, it answers with `LACK`."""
@@ -58,14 +58,14 @@ class Word(bytes, Enum):
     CLOCK = b"U"
     """The time at the sender: seconds since 1970, 8 bytes. Not sent to nodes of version 1."""
     ASK = b"A"
-    """From a guest: the certificates of the admin, of the invite and of its own node, and a proof that it holds the
-    WireGuard key."""
+    """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
+    the WireGuard key."""
     PRESENT = b"I"
-    """From a guest or a forgotten member: the digest of its replica, then its own documents."""
+    """From a joining node or a forgotten member: the digest of its replica, then its own documents."""
     ADMITTED = b"Y"
-    """To a guest: certificates. The last one is its countersignature."""
+    """To a joining node: certificates. The last one is its countersignature."""
     REFUSED = b"X"
-    """To a guest: code, message and hint of the problem."""
+    """To a joining node: code, message and hint of the problem."""
     REFRESH = b"E"
     """The newest epoch and the tag of the list of members, then answers: see `liveness.refresh`."""
     BEAT = b"B"

@@ -28,8 +28,8 @@ from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Transport
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
-from smeg.liveness.recipients import PRIMARY_OBSERVERS
 from smeg.liveness.refresh import read
+from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.messages import Channel
 from smeg.model.members import Ranks
 from smeg.model.rings import Rings
