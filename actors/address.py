@@ -37,7 +37,7 @@ class Address(Protocol):
     """
 
     actor_id: int
-    """The number that the supervisor gives to each actor that it starts. 0 for actors without a supervisor."""
+    """Differs for each actor that the supervisor starts. 0 for an actor without a supervisor."""
     alive: bool
     """False as soon as the actor has ended or failed."""
     dropped: int
@@ -61,7 +61,7 @@ class Addressable(Protocol):
     """An actor, as its runtime sees it."""
 
     name: str
-    """Unique in a daemon: `role` or `role@mesh`."""
+    """Unique in a daemon: its kind, and `@` and the mesh id for an actor of a mesh."""
     role: ActorKind
     mesh: str
     address: Address

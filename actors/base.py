@@ -1,8 +1,10 @@
 """The base class of all actors. It hands each message to the actor's logic, and sends the results to the others.
 
-The logic has the methods of a core (`smeg/core.py`). A subclass either gives a core to `CoreActor`, or has these
-methods itself and handles a part of the outside world: a socket, a device, a disk. Actors never call each other, and
-never wait. They know nothing about threads: a runtime calls `receive` with one message after another.
+`CoreActor` passes the messages to a core (`smeg/core.py`). The other subclasses have the same methods themselves, and
+each handles a part of the outside world: a socket, an interface, a disk. Actors never call each other, and never wait.
+They know nothing about threads: a runtime calls `receive` with one message after another.
+
+An actor that raises an exception is closed and reported to Node, which starts a new one (`node.py`).
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ _SNAPSHOT_TYPES = frozenset(SNAPSHOTS)
 class Actor(Scheduled):
     role: ActorKind
     supervisor: Address | None = None
-    """Is told when the actor fails or stops."""
+    """The address of Node, which gets `ActorFailed` or `ActorStopped` when this actor ends."""
 
     def __init__(self, runtime: Runtime, mesh: str = "") -> None:
         """`mesh`: the id of its mesh. Empty for the daemon's own actors."""
@@ -33,12 +35,14 @@ class Actor(Scheduled):
         self.address = runtime.address(self)
         self._directory: Directory | None = None
         self._early: list[Message] = []
+        """Messages that came before the first directory."""
         self._snapshots: dict[tuple[type[Message], str], Message] = {}
+        """The newest snapshots that this actor has sent, by type and mesh id."""
 
-    # Hooks for subclasses, beside `act`.
+    # Subclasses override these methods, and `act`.
 
     def begin(self, now: float) -> Iterable[Message]:
-        """Called once, before all other hooks, when the actor can reach the others."""
+        """Called once, before all other methods, when the actor can reach the others."""
         return ()
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -48,9 +52,9 @@ class Actor(Scheduled):
         """Remove what the actor holds outside this process. A second call does no harm."""
 
     def close(self) -> None:
-        """Release what the actor holds inside this process. Called once, also after a failure."""
+        """Close what the actor holds inside this process. Called once, also after a failure."""
 
-    # Life.
+    # The runtime calls `receive`, which calls the rest.
 
     def receive(self, message: Message) -> None:
         """Handle one message. The runtime calls this until the actor has ended."""
@@ -92,14 +96,14 @@ class Actor(Scheduled):
             problem = Problem("actor-failed", text, "it is started again")
         self._finish(ActorFailed(self.name, self.address.actor_id, problem))
 
-    def _finish(self, last: Message) -> None:
+    def _finish(self, report: Message) -> None:
         self.address.alive = False
         try:
             self.close()
         except Exception as failure:
             self.runtime.failed(self.name, failure)
         if self.supervisor is not None:
-            self.supervisor.tell(last)
+            self.supervisor.tell(report)
 
     # Delivery.
 

@@ -1,7 +1,10 @@
-"""The actor behind the control socket. It answers the requests that it can answer itself, and passes on the others.
+"""The actor behind the control socket, at which every command of `smeg-cli` and of the API arrives.
 
-It knows the state of the daemon from the snapshots of other actors. So `status` works even while another actor is
-stuck.
+A command that only shows something is answered here, from the newest snapshots of the other actors
+(`smeg/answers/queries.py`). So `status` works even while another actor is stuck. Every other command goes to Node as a
+`Request` with a ticket, and the `Reply` with that ticket goes back to the client.
+
+This actor also writes the events of `smeg/answers/journal.py` to the log.
 """
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ from dataclasses import dataclass, replace
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.runtime import Runtime
+from actors.wiring import short_name
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.journal import Event
@@ -27,6 +31,7 @@ from smeg.edges.system.own_process import own_process
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.requests import Command
+from smeg.schedule import Schedule
 
 REQUEST_TIMEOUT = 60.0
 """seconds that another actor has to answer a request."""
@@ -69,34 +74,31 @@ class ControlActor(Actor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
-            case m.Readable():
-                # `settle` reads the requests.
-                return []
             case m.Reply():
                 if pending := self._forwarded.pop(message.ticket, None):
                     self._reply(pending.client, message.problem or message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
-            case m.Tick():
-                self._expire_forwarded(now)
-                return self._retry_deferred(now)
             case _:
                 for event in self._dashboard.update(message, self.runtime.wall()):
                     self._log(event)
                 if isinstance(message, m.LivenessChanged):
-                    pruned, leader = len(message.pruned), node_id(message.leader)[:SHORT] if message.leader else "none"
-                    self.runtime.log("info", "liveness", mesh=message.mesh, pruned=pruned, leader=leader)
-                return self._retry_deferred(now)
+                    leader = node_id(message.leader)[:SHORT] if message.leader else "none"
+                    self.runtime.log("info", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        # After an answer, the socket's descriptor no longer reports the requests that came before.
-        return self._read(now)
-
-    def next_deadline(self) -> float | None:
-        deadlines = [pending.since + REQUEST_TIMEOUT for pending in self._forwarded.values()]
-        deadlines += [pending.since + LOADING_TIMEOUT for pending in self._deferred]
-        return min(deadlines, default=None)
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        assert self._server is not None, "begin opened it"
+        self._expire_forwarded(schedule)
+        out: list[Message] = []
+        deferred, self._deferred = self._deferred, []
+        for pending in deferred:
+            out += self._request(pending, schedule)
+        # This comes last: after an answer, the socket's descriptor no longer reports the requests that came before.
+        while (received := self._server.receive()) is not None:
+            client, command = received
+            out += self._request(_Pending(client, command, schedule.now), schedule)
+        return out
 
     def close(self) -> None:
         self.address.watch(())
@@ -106,23 +108,13 @@ class ControlActor(Actor):
                 self._reply(pending.client, problem)
             self._server.close()
 
-    def _read(self, now: float) -> Iterable[Message]:
-        assert self._server is not None, "begin opened it"
-        out: list[Message] = []
-        while (found := self._server.receive()) is not None:
-            out += self._request(_Pending(*found, now), now)
-        return out
-
-    def _retry_deferred(self, now: float) -> Iterable[Message]:
-        deferred, self._deferred = self._deferred, []
-        return [message for pending in deferred for message in self._request(pending, now)]
-
-    def _request(self, pending: _Pending, now: float) -> Iterable[Message]:
-        """Defer a request, answer it, or pass it on."""
-        name, query = pending.command.name, Query(pending.command.arguments, now, self.runtime.wall())
-        may_wait = now < pending.since + LOADING_TIMEOUT and len(self._deferred) < MAX_WAITING
+    def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Defer a request, answer it, or forward it."""
+        name, now = pending.command.name, schedule.now
+        query = Query(pending.command.arguments, now, self.runtime.wall())
         try:
-            if may_wait and is_early(self._dashboard, name, query):
+            may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, name, query)
+            if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
                 self._deferred.append(pending)
             elif lacks_members(self._dashboard, name, query):
                 raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
@@ -131,6 +123,7 @@ class ControlActor(Actor):
             elif name in QUERIES:
                 self._reply(pending.client, QUERIES[name](self._dashboard, query))
             else:
+                schedule.wake_at(now + REQUEST_TIMEOUT)
                 return [self._forward(pending, query)]
         except LocalError as error:
             self._reply(pending.client, error.problem)
@@ -150,20 +143,17 @@ class ControlActor(Actor):
 
     def _metrics(self, now: float) -> str:
         addresses = self._directory.slots if self._directory is not None else {}
-        queues = {
-            f"{role.value}@{mesh[:8]}" if mesh else role.value: Queue(address.waiting, address.dropped)
-            for (role, mesh), address in addresses.items()
-        }
+        queues = {short_name(slot): Queue(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._dashboard.metrics(now, queues, own_process())
 
     def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:
         assert self._server is not None, "begin opened it"
         self._server.reply(client, answer)
 
-    def _expire_forwarded(self, now: float) -> None:
+    def _expire_forwarded(self, schedule: Schedule) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
         for ticket, pending in list(self._forwarded.items()):
-            if now >= pending.since + REQUEST_TIMEOUT:
+            if schedule.is_due(pending.since + REQUEST_TIMEOUT):
                 del self._forwarded[ticket]
                 self._reply(pending.client, problem)
 

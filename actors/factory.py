@@ -3,14 +3,13 @@ them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterator
 from dataclasses import replace
 
 from actors.address import ActorKind
 from actors.base import Actor, CoreActor
 from actors.device import DeviceActor, DeviceSettings
 from actors.environment import ActorEnvironment
-from actors.meshes import MAX_MESHES, MeshEntry
 from actors.paths import PathsActor
 from actors.runtime import Runtime
 from actors.store import StoreActor
@@ -19,18 +18,17 @@ from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key
+from smeg.documents.tokens import Token
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, MeshSettings, RoleSetting
+from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
 from smeg.membership.core import Membership
 from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
 from smeg.routing.core import RoutingTable
-
-PORTS_TRIED = 16
 
 
 class ActorFactory:
@@ -75,24 +73,17 @@ class ActorFactory:
         }
         return makers[role](self._keys)
 
-    def make_mesh_actor(self, role: ActorKind, entry: MeshEntry, others: Iterable[MeshEntry]) -> Actor:
-        """`others`: the meshes whose ports are taken."""
-        mesh = entry.stored.id
-        match role:
-            case ActorKind.DEVICE:
-                return self._device(entry, others)
-            case ActorKind.PATHS:
-                return self._paths(mesh)
-            case ActorKind.MEMBERSHIP:
-                return CoreActor(self._runtime, mesh, self._membership(entry.stored), role)
-            case ActorKind.HEARTBEAT:
-                return CoreActor(self._runtime, mesh, self._heartbeat(mesh), role)
-            case ActorKind.MESH:
-                return CoreActor(self._runtime, mesh, self._mesh(entry), role)
-        raise AssertionError(f"{role} is no actor of a mesh")
+    def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
+        """All actors of a mesh but its Device actor."""
+        runtime, mesh = self._runtime, stored.id
+        yield self._paths(mesh)
+        yield CoreActor(runtime, mesh, self._membership(stored), ActorKind.MEMBERSHIP)
+        yield CoreActor(runtime, mesh, self._heartbeat(mesh), ActorKind.HEARTBEAT)
+        yield CoreActor(runtime, mesh, self._mesh(stored, origin, token), ActorKind.MESH)
 
-    def _device(self, entry: MeshEntry, others: Iterable[MeshEntry]) -> DeviceActor:
-        stored, settings, environment = entry.stored, self.environment.settings, self.environment
+    def make_device(self, stored: StoredMesh, ports: tuple[int, ...]) -> DeviceActor:
+        """`ports`: the UDP ports to try in turn."""
+        settings, environment = self.environment.settings, self.environment
         configured = self._device_configured(stored)
         spec = InterfaceSpec(
             stored.interface,
@@ -102,9 +93,6 @@ class ActorFactory:
             self._gossip_ports(),
             configured.behind,
         )
-        ports = self._ports(stored, others)
-        # Another mesh may start before this interface has its port, and then tries a different one.
-        entry.port = ports[0]
         device = DeviceSettings(ports, configured, settings.handshake_interval, stored.former, stored.worked)
         return environment.device(
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
@@ -153,19 +141,11 @@ class ActorFactory:
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
-    def _mesh(self, entry: MeshEntry) -> Mesh:
-        runtime, stored = self._runtime, entry.stored
+    def _mesh(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
+        runtime = self._runtime
         verifier, random = self.environment.verifier(), runtime.random(f"mesh@{stored.id}")
         return Mesh(
-            stored,
-            entry.origin,
-            self._keys,
-            self._mesh_settings(),
-            verifier,
-            random,
-            runtime.entropy,
-            runtime.wall,
-            entry.token,
+            stored, origin, self._keys, self._mesh_settings(), verifier, random, runtime.entropy, runtime.wall, token
         )
 
     def _mesh_settings(self) -> MeshSettings:
@@ -185,21 +165,3 @@ class ActorFactory:
     def _gossip_ports(self) -> tuple[int, ...]:
         """The gossip port of this node, and the default port, which members have that did not choose one."""
         return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
-
-    def _ports(self, stored: StoredMesh, others: Iterable[MeshEntry]) -> tuple[int, ...]:
-        """The ports to try until one is free. A known mesh has a port of its own, and takes another only while that is
-        in use."""
-        former = _former_port(stored)
-        own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
-        base = self.environment.settings.wireguard_port
-        taken = {former, *own}
-        for other in others:
-            if other.stored.id != stored.id:
-                taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
-        found = [port for port in range(base, min(base + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
-        return (*own, *found[:PORTS_TRIED]) if base else (*own, 0)
-
-
-def _former_port(stored: StoredMesh) -> int:
-    """The UDP port on which the interface with the mesh's previous key still listens; 0 for none."""
-    return stored.former.port if stored.former is not None else 0

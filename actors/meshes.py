@@ -1,17 +1,22 @@
-"""The meshes of a daemon: what `Node` remembers of each, and which ones a user may create, join or ask.
+"""The life of each mesh on this node. This is a part of `Node`.
 
-This is a plain object that belongs to one actor. It raises an exception for what it refuses, and starts nothing.
+A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
+are stopped and started again from what is on disk. The interface stays meanwhile, and no other mesh notices. When a
+mesh ends, its interface is removed and its actors stop, and then the Store deletes it. `MeshPhase` lists these steps.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
-from ipaddress import IPv4Network
+from math import inf
 
+from actors.address import ActorKind
+from actors.factory import ActorFactory
 from actors.runtime import Runtime
+from actors.supervision import DAY, MAX_TICKETS, STOP_TIMEOUT, NodeProblems, Supervisor
+from actors.wiring import OF_A_MESH, Directory, Slot
 from smeg import messages as m
 from smeg.answers.mesh_view import find_mesh
 from smeg.core import Message
@@ -22,135 +27,309 @@ from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.local import authority
 from smeg.local.settings import Keys, Origin
-from smeg.model.device import MAX_INTERFACE_NAME
 from smeg.model.ipv4 import network_of
 from smeg.model.stored import Ended, StoredMesh
+from smeg.schedule import Schedule
 
 MAX_MESHES = 64
-MAX_TICKETS = 256
+PORTS_TRIED = 16
+LOAD_RETRY = 5.0
+"""seconds until a mesh that could not be read is read again."""
+END_SHOWN_FOR = 7 * DAY
+"""seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
+shown until it enters one."""
 
 
 class MeshPhase(Enum):
     RUNNING = auto()
     RESTARTING = auto()
-    """Its actors were ended and are not started again yet."""
+    """Its actors are stopping, or the wait after a failure is not over. LOADING follows."""
+    LOADING = auto()
+    """The Store reads it from disk. RUNNING follows."""
     STOPPING = auto()
+    """It has ended. Its interface is being removed, and its actors are stopping. DELETING follows."""
+    DELETING = auto()
+    """The Store deletes it from disk."""
 
 
 @dataclass(slots=True)
 class MeshEntry:
-    """A mesh of this node, as `Node` sees it."""
-
     stored: StoredMesh
     origin: Origin
+    """RESUMED as soon as the mesh has worked once."""
     token: Token | None = None
     tickets: list[int] = field(default_factory=list)
-    """The requests that wait until this mesh has started or is gone."""
-    forwarded: deque[int] = field(default_factory=lambda: deque(maxlen=MAX_TICKETS))
-    """Requests that were passed on to the mesh. If its actors fail, they are answered here. A second answer does no
-    harm."""
+    """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
     phase: MeshPhase = MeshPhase.RUNNING
-    started: bool = False
-    """Whether its actors have ever reported that it works."""
-    has_cleaner: bool = False
-    """Whether a device actor that failed was replaced by one that only removes the interface."""
-    store_request: m.LoadMesh | m.ForgetMesh | None = None
-    """The request that the store has not answered yet. It is repeated if the store is replaced."""
-    problem: Problem | None = None
+    deadline: float = 0.0
+    """RESTARTING lasts at least until then, and STOPPING at most."""
+    has_worked: bool = False
+    """Whether its actors have ever sent `MeshStarted`."""
+    had_extra_device: bool = False
+    """Whether a Device actor was started only to remove the interface."""
     port: int = 0
     """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
+    problem: Problem | None = None
+    """Why the mesh has ended. None if this node has left it."""
     ended: Ended | None = None
-    """The reason to remember, if the mesh ended although nobody here asked for it."""
+    """The same reason, if the Store has to save it for `status`."""
 
-    def announcement(self) -> m.MeshAnnounced:
-        """The state of the mesh, for the actors that display it."""
-        restarting = self.phase is MeshPhase.RESTARTING
-        joining = "joining" if self.origin is Origin.JOINED else "starting"
-        return m.MeshAnnounced(self.stored.id, self.stored.name, "restarting" if restarting else joining)
+    @property
+    def is_ending(self) -> bool:
+        return self.phase in (MeshPhase.STOPPING, MeshPhase.DELETING)
 
-    def answer(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
-        """Answer all requests that wait for the mesh."""
-        tickets, self.tickets = self.tickets, []
-        return [m.Reply(ticket, result, problem) for ticket in tickets]
+    @property
+    def is_restarting(self) -> bool:
+        return self.phase in (MeshPhase.RESTARTING, MeshPhase.LOADING)
 
-    def track_request(self, request: m.Request) -> None:
-        """Remember a request that is passed on to the mesh. It is answered by the mesh, or when the mesh ends."""
-        if request.command == "leave-mesh":
-            self.tickets = [*self.tickets[-MAX_TICKETS:], request.ticket]
-        else:
-            self.forwarded.append(request.ticket)
-
-    def interrupt(self) -> list[Message]:
-        """Answer all requests that were passed on to the mesh: they were interrupted."""
-        tickets = list(self.forwarded)
-        self.forwarded.clear()
-        return [m.Reply(ticket, problem=self.interrupted) for ticket in tickets]
+    @property
+    def slots(self) -> list[Slot]:
+        return [(kind, self.stored.id) for kind in OF_A_MESH]
 
     @property
     def interrupted(self) -> Problem:
         name = self.stored.name
         return Problem("interrupted", f"{name} stopped or restarted before it answered", "see `smeg-cli status`")
 
+    def announcement(self) -> m.MeshAnnounced:
+        """The state of the mesh, for `status`."""
+        state = "joining" if self.origin is Origin.JOINED else "starting"
+        return m.MeshAnnounced(self.stored.id, self.stored.name, "restarting" if self.is_restarting else state)
+
+    def store_requests(self) -> list[Message]:
+        """The request to the Store whose answer ends this phase, if there is one."""
+        if self.phase is MeshPhase.LOADING:
+            return [m.LoadMesh(self.stored.id)]
+        return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
+
+    def add_ticket(self, ticket: int) -> None:
+        self.tickets = [*self.tickets[-MAX_TICKETS:], ticket]
+
+    def answer_tickets(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
+        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.tickets]
+        self.tickets = []
+        return replies
+
 
 class Meshes(dict[str, MeshEntry]):
     """All meshes by id."""
 
-    def __init__(self, runtime: Runtime) -> None:
+    def __init__(self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems) -> None:
         super().__init__()
         self._runtime = runtime
+        self._factory = factory
+        self._supervisor = supervisor
+        self._problems = problems
 
-    def in_phase(self, mesh: str, *phases: MeshPhase) -> MeshEntry | None:
-        """The mesh with this id, if it is in one of these phases."""
-        entry = self.get(mesh)
-        return entry if entry is not None and entry.phase in phases else None
+    def names(self) -> dict[str, str]:
+        return {mesh: entry.stored.name for mesh, entry in self.items()}
 
-    def resume(self, stored: Iterable[StoredMesh]) -> None:
-        """Add the meshes that were on disk."""
-        self.update((mesh.id, MeshEntry(mesh, Origin.RESUMED)) for mesh in stored)
+    def find_running(self, text: str) -> MeshEntry:
+        """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
+        entry = find_mesh(self.names(), text, self)
+        if not entry.has_worked or entry.is_ending:
+            raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
+        if entry.is_restarting:
+            raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
+        return entry
 
-    def create(self, name: str, keys: Keys, ticket: int, routed: Collection[IPv4Network]) -> MeshEntry:
-        """Create a mesh, for a request. `routed`: the IPv4 networks that this host reaches. Raises
-        `LocalError`."""
-        self._check_room()
+    # Starting.
+
+    def create(self, name: str, keys: Keys, ticket: int) -> None:
+        """Start a new mesh. Raises `LocalError`."""
+        self._check_limit()
         name = spelt(name)
-        if any(entry.stored.name == name for entry in self.values()):
+        if name in self.names().values():
             raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
         entropy = self._runtime.entropy
         wireguard, wall = new_secret(entropy), self._runtime.wall()
-        taken = [*routed, *(network_of(mesh).network for mesh in self)]
+        taken = [*self._factory.environment.routed(), *(network_of(mesh).network for mesh in self)]
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
-        return self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
+        self._add(MeshEntry(stored, Origin.FOUNDED, None, [ticket]))
 
-    def join(self, token: Token, ticket: int) -> MeshEntry:
-        """Add the mesh of a token, for a request. Raises `LocalError`."""
-        self._check_room()
+    def join(self, token: Token, ticket: int) -> None:
+        """Start the mesh of a token. Raises `LocalError`."""
+        self._check_limit()
         if token.mesh in self:
             message = f"this node is already starting or joining {token.name}"
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
-        return self._add(MeshEntry(stored, Origin.JOINED, token, [ticket]))
+        self._add(MeshEntry(stored, Origin.JOINED, token, [ticket]))
 
-    def find_running(self, text: str) -> MeshEntry:
-        """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
-        names = {mesh: entry.stored.name for mesh, entry in self.items()}
-        entry = find_mesh(names, text, self)
-        name = entry.stored.name
-        if not entry.started or entry.phase is MeshPhase.STOPPING:
-            raise LocalError("mesh-not-ready", f"{name} is starting or stopping", "try again soon")
-        if entry.phase is MeshPhase.RESTARTING:
-            raise LocalError("mesh-not-ready", f"{name} is being restarted", "try again soon")
-        return entry
+    def _check_limit(self) -> None:
+        if len(self) >= MAX_MESHES:
+            message = f"a node can be in at most {MAX_MESHES} meshes"
+            raise LocalError("too-many-meshes", message, "leave another mesh first")
 
-    def _add(self, entry: MeshEntry) -> MeshEntry:
+    def _add(self, entry: MeshEntry) -> None:
         taken = {other.stored.interface for other in self.values()}
         entry.stored = replace(entry.stored, interface=interface_name(entry.stored.name, entry.stored.id, taken))
-        assert len(entry.stored.interface.encode()) <= MAX_INTERFACE_NAME
         self[entry.stored.id] = entry
-        return entry
+        self.start(entry)
 
-    def _check_room(self) -> None:
-        if len(self) >= MAX_MESHES:
-            raise LocalError(
-                "too-many-meshes", f"a node can be in at most {MAX_MESHES} meshes", "leave another mesh first"
-            )
+    def start(self, entry: MeshEntry) -> None:
+        self._start_device(entry)
+        for actor in self._factory.make_cores(entry.stored, entry.origin, entry.token):
+            self._supervisor.start(actor)
+        # The actors have the documents now, and a large mesh has many. They are read again for the next start.
+        entry.stored = replace(entry.stored, documents=())
+        # Control ignores messages about an unknown mesh, so this has to arrive before the new actors begin.
+        self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
+
+    def _start_device(self, entry: MeshEntry) -> None:
+        ports = self._ports_to_try(entry.stored)
+        # Another mesh may start before this interface has its port. That mesh must try a different one.
+        entry.port = ports[0]
+        self._supervisor.start(self._factory.make_device(entry.stored, ports))
+
+    def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
+        """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
+        former = _former_port(stored)
+        own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
+        taken = {former, *own}
+        for other in self.values():
+            if other.stored.id != stored.id:
+                taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
+        first = self._factory.environment.settings.wireguard_port
+        free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
+        # With 0, the kernel chooses.
+        return (*own, *free[:PORTS_TRIED]) or (0,)
+
+    def started(self, started: m.MeshStarted) -> list[Message]:
+        """The mesh works. Answer the request that has created or joined it."""
+        entry = self.get(started.mesh)
+        if entry is None or entry.is_ending or entry.has_worked:
+            return []
+        if entry.origin is not Origin.RESUMED:
+            self._problems.clear_ended_meshes()
+        entry.has_worked = True
+        entry.origin = Origin.RESUMED
+        entry.token = None
+        mesh = {"name": started.name, "id": started.mesh}
+        return entry.answer_tickets({"mesh": mesh, "address": started.address, "interface": started.interface})
+
+    # Restarting.
+
+    def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
+        """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
+        _, mesh = slot
+        entry = self[mesh]
+        if entry.phase is not MeshPhase.RUNNING:
+            return []
+        if entry.origin is not Origin.RESUMED:
+            self.stop(mesh, problem, now)
+            return []
+        return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
+
+    def rekeyed(self, mesh: str, now: float) -> list[Message]:
+        """Restart the mesh with the new WireGuard key that is on disk."""
+        entry = self.get(mesh)
+        if entry is None or entry.phase is not MeshPhase.RUNNING:
+            return []
+        self._supervisor.tell((ActorKind.HEARTBEAT, mesh), m.Restarting())
+        return self._restart(entry, now, now)
+
+    def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
+        entry.phase = MeshPhase.RESTARTING
+        entry.deadline = not_before
+        self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
+        return [entry.announcement(), *entry.answer_tickets(None, entry.interrupted)]
+
+    def load_failed(self, mesh: str, now: float) -> None:
+        entry = self.get(mesh)
+        if entry is not None and entry.phase is MeshPhase.LOADING:
+            entry.phase = MeshPhase.RESTARTING
+            entry.deadline = now + LOAD_RETRY
+
+    def loaded(self, stored: StoredMesh) -> None:
+        entry = self.get(stored.id)
+        # If an unrelated write has failed meanwhile, the phase is RESTARTING again.
+        if entry is not None and entry.is_restarting and self._supervisor.have_ended(entry.slots):
+            entry.stored = stored
+            entry.origin = Origin.RESUMED
+            entry.phase = MeshPhase.RUNNING
+            self.start(entry)
+
+    # Ending.
+
+    def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
+        """End the mesh on this node. `problem` is None if the node has left it."""
+        entry = self.get(mesh)
+        if entry is None or entry.is_ending:
+            return
+        entry.phase = MeshPhase.STOPPING
+        entry.deadline = now + STOP_TIMEOUT
+        entry.problem = problem
+        if problem is not None and entry.origin is Origin.RESUMED:
+            entry.ended = Ended(mesh, problem, self._runtime.wall())
+            self.show_ended(entry.ended, now)
+        elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
+            # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
+            entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
+        self._remove_interface(entry, entry.deadline)
+        self._supervisor.stop(entry.slots, entry.deadline)
+
+    def show_ended(self, ended: Ended, now: float) -> None:
+        """Let `status` show why a mesh has ended on this node."""
+        remaining = ended.at + END_SHOWN_FOR - self._runtime.wall()
+        if all(entry.is_ending for entry in self.values()):
+            self._problems.add(ended.problem, inf, ended.mesh)
+        elif remaining > 0:
+            self._problems.add(ended.problem, now + remaining, ended.mesh)
+
+    def remove_interfaces(self, deadline: float) -> None:
+        """For the end of the daemon. The meshes stay on disk."""
+        for entry in self.values():
+            if entry.phase is not MeshPhase.DELETING:
+                self._remove_interface(entry, deadline)
+
+    def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
+        """Only a Device actor can remove an interface, because it runs the hooks. If it has failed or was stopped
+        before, one more is started for this. So call this again until the actor has ended."""
+        supervisor, slot = self._supervisor, (ActorKind.DEVICE, entry.stored.id)
+        if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.had_extra_device:
+            entry.had_extra_device = True
+            self._start_device(entry)
+            # With an empty directory, its messages reach nobody.
+            supervisor.tell(slot, Directory(0, {}))
+        supervisor.release([slot])
+        supervisor.stop([slot], deadline)
+
+    def deleted(self, mesh: str, keys_folder: str) -> list[Message]:
+        """The Store has deleted the mesh. If this node had the keys of an admin, they are still in `keys_folder`."""
+        entry = self.pop(mesh)
+        name = entry.stored.name
+        if keys_folder and (entry.problem is not None or not entry.tickets):
+            # No reply will mention the folder.
+            message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
+            hint = "move them to a safe place, or to the folder of this mesh on another member"
+            self._problems.add(Problem("authority-kept", message, hint))
+        if entry.problem is not None:
+            return entry.answer_tickets(None, entry.problem)
+        result = {"mesh": {"name": name, "id": mesh}}
+        return entry.answer_tickets({**result, "keys": keys_folder} if keys_folder else result)
+
+    # The steps that wait until the actors of a mesh have ended.
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        out: list[Message] = []
+        for mesh, entry in self.items():
+            if entry.phase is MeshPhase.STOPPING:
+                self._remove_interface(entry, entry.deadline)
+            if not self._supervisor.have_ended(entry.slots):
+                continue
+            if entry.phase is MeshPhase.RESTARTING and schedule.is_due(entry.deadline):
+                entry.phase = MeshPhase.LOADING
+                out += entry.store_requests()
+            elif entry.phase is MeshPhase.STOPPING:
+                entry.phase = MeshPhase.DELETING
+                self._supervisor.forget(entry.slots)
+                # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
+                out += [m.MeshStopped(mesh, entry.problem), *entry.store_requests()]
+        return out
+
+
+def _former_port(stored: StoredMesh) -> int:
+    """The UDP port on which the interface with the mesh's previous key still listens; 0 for none."""
+    return stored.former.port if stored.former is not None else 0

@@ -15,6 +15,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.errors import LocalError
+from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
 """seconds between two attempts to listen. An address of a mesh exists only while its interface does."""
@@ -29,34 +30,33 @@ class MetricsActor(Actor):
         super().__init__(runtime)
         self._bind = (address, port)
         self._server: MetricsServer | None = None
-        self._retry_at: float | None = None
-        self._requested_at: float | None = None
+        self._open_at = 0.0
+        self._page_deadline: float | None = None
+        """Set while Control is making a page."""
         self._version = 0
 
-    def begin(self, now: float) -> Iterable[Message]:
-        return self._open(now)
-
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        server = self._server
-        if server is None:
-            return self._open(now) if isinstance(message, m.Tick) else []
+        if self._server is None:
+            return []
         match message:
             case m.Readable():
-                return self._serve(server, now)
-            case m.MetricsPage(text) if self._requested_at is not None:
-                self._requested_at = None
-                server.answer(text)
-            case m.Tick():
-                server.tick(now)
-                if self._requested_at is not None and now >= self._requested_at + PAGE_TIMEOUT:
-                    self._requested_at = None
-                    server.answer(None)
+                wants_page = self._server.serve(now)
+                if wants_page and self._page_deadline is None:
+                    self._page_deadline = now + PAGE_TIMEOUT
+                    return [m.MetricsAsked()]
+            case m.MetricsPage(text) if self._page_deadline is not None:
+                self._page_deadline = None
+                self._server.answer(text)
         return []
 
-    def next_deadline(self) -> float | None:
-        server_due = self._server.next_deadline() if self._server is not None else None
-        page_due = self._requested_at + PAGE_TIMEOUT if self._requested_at is not None else None
-        return min((at for at in (self._retry_at, page_due, server_due) if at is not None), default=None)
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if self._server is None:
+            return self._open(schedule.now) if schedule.is_due(self._open_at) else []
+        if schedule.is_due(self._page_deadline):
+            self._page_deadline = None
+            self._server.answer(None)
+        self._server.act(schedule)
+        return []
 
     def close(self) -> None:
         self.address.watch(())
@@ -68,15 +68,8 @@ class MetricsActor(Actor):
         try:
             self._server = MetricsServer(*self._bind)
         except LocalError as error:
-            self._retry_at = now + RETRY_INTERVAL
+            self._open_at = now + RETRY_INTERVAL
             return [m.MetricsServed(self._version, "", error.problem)]
-        self._retry_at = None
         self.address.watch((self._server.descriptor,))
         self.runtime.log("info", "metrics are served", at=self._server.endpoint)
         return [m.MetricsServed(self._version, self._server.endpoint)]
-
-    def _serve(self, server: MetricsServer, now: float) -> Iterable[Message]:
-        if not server.serve(now) or self._requested_at is not None:
-            return []
-        self._requested_at = now
-        return [m.MetricsAsked()]

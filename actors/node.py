@@ -1,7 +1,17 @@
 """The root actor of a daemon: it starts the other actors, replaces those that fail, and stops all of them in order.
 
-It also handles the requests about the daemon or its list of meshes, and passes other requests on to the mesh that they
-are about. `mesh_supervision` starts and stops the actors of the meshes.
+**Start.** The Store reads the state folder. Then the other actors of the daemon start. When Gossip and Control have
+their sockets, the meshes start. If an actor fails before that, the daemon ends.
+
+**Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
+mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
+
+**Commands** that change something arrive from Control. `_carry_out` handles them, or forwards them to another actor.
+
+**End.** `stop_order.py` stops the actors in stages.
+
+Steps that have to wait for another actor are taken in `act`, which runs after the messages. `_publish_state` then tells
+the others what has changed. `supervision.py` knows which actors run, and `factory.py` constructs them.
 """
 
 from __future__ import annotations
@@ -14,12 +24,12 @@ from actors.address import ActorKind
 from actors.base import Actor
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
-from actors.mesh_supervision import MeshSupervision
 from actors.meshes import MeshEntry, Meshes, MeshPhase
 from actors.reloading import SWITCHES, ReloadHandler
 from actors.runtime import Runtime
-from actors.stop_order import stop_in_stages
-from actors.supervision import DAY, Supervisor
+from actors.stop_order import StagedStop
+from actors.supervision import DAY, NodeProblems, Supervisor
+from actors.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.tokens import read_token
@@ -30,7 +40,7 @@ from smeg.local.leaving import COMMAND as LEAVE_COMMAND
 from smeg.local.mesh_rules import COMMANDS as RULES_COMMANDS
 from smeg.local.own_role import TEST
 from smeg.local.profile_commands import COMMANDS as PROFILE_COMMANDS
-from smeg.local.settings import Keys
+from smeg.local.settings import Keys, Origin
 from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
 from smeg.model.static_clients import COMMANDS as STATIC_COMMANDS
@@ -40,16 +50,6 @@ from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0
 """seconds. Writes are tried again every 5 s, so by then another one would have failed."""
-OPTIONAL = (
-    ActorKind.PROBER,
-    ActorKind.PORT_MAPPING,
-    ActorKind.DNS,
-    ActorKind.METRICS,
-    ActorKind.HOSTS,
-    ActorKind.EXIT,
-    ActorKind.RULES,
-)
-
 ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 """The actor that answers a command about a mesh, where it is not `Mesh`."""
 MESH_COMMANDS = frozenset(
@@ -71,6 +71,7 @@ MESH_COMMANDS = frozenset(
         *RULES_COMMANDS,
     }
 )
+_NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 
 __getattr__ = departed(__name__)
 
@@ -91,280 +92,282 @@ class Node(Actor):
         self._clean_up_only = clean_up_only
         self._factory = ActorFactory(runtime, environment)
         self._supervisor = Supervisor(runtime, self.address)
-        self._meshes = Meshes(runtime)
-        self._mesh_supervision = MeshSupervision(
-            self._factory, self._supervisor, self._meshes, self._send_directory, runtime.wall
-        )
-        self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._meshes, self._restart)
-        self._early_requests: list[m.Request] = []
-        """Requests that came before the daemon was ready."""
-        self._rejoin_requests: list[m.Request] = []
-        """Requests to join a mesh that this node is still leaving."""
+        self._problems = NodeProblems()
+        self._meshes = Meshes(runtime, self._factory, self._supervisor, self._problems)
+        self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._has_control_socket = False
+        self._is_ready = False
+        """Whether the meshes on disk were started."""
+        self._deferred: list[m.Request] = []
+        """Requests that wait until the daemon is ready, or until a mesh that they join again is deleted. Control limits
+        their number."""
+        self._stop: StagedStop | None = None
+        """Set while the daemon is ending."""
+        self._last_report = m.Supervised(0, ())
+
+    def open(self) -> None:
+        """Start the daemon. Like every actor, this one begins when it gets its first directory."""
+        self.address.tell(Directory(1, {(ActorKind.NODE, ""): self.address}))
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        out = self._handle(message, now)
+        return [*self._publish_state(now), *out]
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        now = schedule.now
+        out = self._meshes.act(schedule)
+        if self._stop is None:
+            self._start_daemon_actors(schedule)
+            out += self._reloading.confirm_switches()
+            self._start_meshes()
+        elif self._stop.advance(now):
+            self.address.tell(m.Stop())
+        deferred, self._deferred = self._deferred, []
+        for request in deferred:
+            out += self._request(request, now)
+        out += self._supervisor.act(schedule)
+        self._problems.act(schedule)
+        return [*self._publish_state(now), *out]
+
+    def _handle(self, message: Message, now: float) -> list[Message]:
+        match message:
+            case m.Request():
+                return self._request(message, now)
+            case m.ActorFailed():
+                return self._actor_failed(message, now)
+            case m.ActorStopped(_, actor_id) if slot := self._supervisor.slot_of(actor_id):
+                return self._supervisor.ended(slot)
+            case m.StoreFailed(mesh, problem):
+                self._problems.add(problem, now + STORE_FAILURE_SHOWN_FOR)
+                self._meshes.load_failed(mesh, now)
+            case m.DeviceReady(mesh) if mesh in self._meshes:
+                self._meshes[mesh].port = message.listen_port
+            case m.MeshStarted():
+                return self._meshes.started(message)
+            case m.MeshStopped(mesh, problem):
+                self._meshes.stop(mesh, problem, now)
+            case m.MeshForgotten(mesh, keys_folder):
+                return self._mesh_deleted(mesh, keys_folder)
+            case _ if self._stop is not None:
+                # The messages below would start or configure something.
+                pass
+            case m.Loaded():
+                return self._loaded(message, now)
+            case m.ControlReady():
+                self._has_control_socket = True
+            case m.GossipReady():
+                self._factory.gossip = message
+                return self._configure_records()
+            case m.AddressesFound():
+                return self._addresses_found(message)
+            case m.MeshRekeyed(mesh):
+                return self._meshes.rekeyed(mesh, now)
+            case m.MeshLoaded(stored):
+                self._meshes.loaded(stored)
+            case m.Reload() if self._factory.keys is not None:
+                return self._reloading.reload(None, now)
+            case m.Shutdown(stays):
+                self._shut_down(None, stays)
+        return []
+
+    def _publish_state(self, now: float) -> list[Message]:
+        """Send a new directory to all actors if other actors run now. Returns the report for `status` if it is new."""
+        assert self._directory is not None, "this actor has begun"
+        running = self._supervisor.running()
+        slots = {**running, (ActorKind.NODE, ""): self.address}
+        if slots != self._directory.slots:
+            directory = Directory(self._directory.version + 1, slots)
+            self._use_directory(directory, now)
+            for address in running.values():
+                address.tell(directory)
+        actors, problems = self._supervisor.states(), self._problems.all()
+        if (actors, problems) == (self._last_report.actors, self._last_report.problems):
+            return []
+        self._last_report = m.Supervised(self._last_report.version + 1, actors, problems)
+        return [self._last_report]
+
+    # Starting.
+
+    def _start_daemon_actors(self, schedule: Schedule) -> None:
+        """Start the actors that should run and do not. After a failure, they have to wait."""
+        supervisor, wanted = self._supervisor, [ActorKind.STORE]
+        if self._factory.keys is not None:
+            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional()]
+        for kind in wanted:
+            restart_at = supervisor.restart_time((kind, ""))
+            if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
+                supervisor.start(self._factory.make_daemon_actor(kind))
+                if kind is ActorKind.CONTROL:
+                    self._announce_meshes()
+        # A reload has turned these actors off.
+        unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
+        supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
+
+    def _announce_meshes(self) -> None:
+        """A new Control actor has to know the meshes before it gets snapshots about them."""
+        for entry in self._meshes.values():
+            if not entry.is_ending:
+                self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
+
+    def _loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
+        """The Store has read the state folder."""
+        if self._factory.keys is not None:
+            # The Store was replaced. Requests to the one before may be lost, so they are repeated.
+            return [request for entry in self._meshes.values() for request in entry.store_requests()]
+        self._factory.keys = Keys(loaded.identity, loaded.curve)
+        self._meshes.update({stored.id: MeshEntry(stored, Origin.RESUMED) for stored in loaded.meshes})
+        for problem in loaded.problems:
+            # The documents of a damaged database come back by themselves, so this problem is shown only for a day.
+            self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
+        for ended in loaded.ended:
+            self._meshes.show_ended(ended, now)
+        if self._clean_up_only:
+            self._shut_down(None)
+        return []
+
+    def _start_meshes(self) -> None:
+        """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""
+        if self._is_ready or self._factory.gossip is None or not self._has_control_socket:
+            return
+        self._is_ready = True
+        self._reloading.warn_of_unused()
+        for entry in self._meshes.values():
+            self._meshes.start(entry)
+        self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
+
+    def _addresses_found(self, found: m.AddressesFound) -> list[Message]:
+        """The addresses of this host have changed."""
+        factory = self._factory
+        if factory.gossip is None:
+            return []
+        factory.gossip = replace(factory.gossip, addresses=found.local)
+        factory.seen = found.seen
+        self.runtime.log("info", "addresses", own=" ".join(found.local), seen=" ".join(found.seen))
+        return self._configure_records()
+
+    def _configure_records(self) -> list[Message]:
+        """Tell each mesh what to publish in this node's record."""
+        return [self._factory.self_configured(mesh) for mesh in self._meshes]
+
+    # Commands.
+
+    def _request(self, request: m.Request, now: float) -> list[Message]:
+        try:
+            if self._stop is not None:
+                raise LocalError("not-ready", "smeg-node is stopping", "start it again")
+            if self._factory.keys is None or not self._is_ready:
+                self._deferred.append(request)
+                return []
+            return self._carry_out(request, self._factory.keys, now)
+        except LocalError as error:
+            return [m.Reply(request.ticket, problem=error.problem)]
+
+    def _carry_out(self, request: m.Request, keys: Keys, now: float) -> list[Message]:
+        """Raises `LocalError`."""
+        ticket, arguments = request.ticket, request.arguments
+        match request.command:
+            case "new-mesh":
+                return self._create_mesh(request, keys)
+            case "join-mesh":
+                return self._join_mesh(request)
+            case "reload":
+                return self._reloading.reload(ticket, now)
+            case command if command in SWITCHES:
+                return self._reloading.switch(request, now)
+            case "backup":
+                return self._forward_to_store(m.TakeBackup(ticket))
+            case "backup-written":
+                return self._forward_to_store(m.NoteBackup(ticket, self._known_meshes(arguments.get("meshes"))))
+            case "root-exported":
+                entry = self._meshes.find_running(str(arguments.get("mesh", "")))
+                return self._forward_to_store(m.NoteExport(ticket, entry.stored.id))
+            case command if command in MESH_COMMANDS:
+                return self._forward_to_mesh(request)
+            case command:
+                raise LocalError("unknown-command", f"smeg-node does not know the command {command!r}")
+
+    def _known_meshes(self, meshes: object) -> tuple[str, ...]:
+        """The ids in this list that belong to meshes of this node."""
+        if not isinstance(meshes, list):
+            return ()
+        return tuple(mesh for mesh in meshes if isinstance(mesh, str) and mesh in self._meshes)
+
+    def _create_mesh(self, request: m.Request, keys: Keys) -> list[Message]:
+        if self._factory.environment.settings.role in ("client", "metered"):
+            message = "this node is a client, so others could not connect to it to join its mesh"
+            raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
+        self._meshes.create(str(request.arguments.get("name", "")), keys, request.ticket)
+        return []
+
+    def _join_mesh(self, request: m.Request) -> list[Message]:
+        arguments = request.arguments
+        token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
+        entry = self._meshes.get(token.mesh)
+        if entry is not None and entry.is_ending:
+            self._deferred.append(request)
+        elif entry is not None and entry.has_worked:
+            return self._forward_to_mesh(replace(request, arguments={**arguments, "mesh": token.mesh}))
+        else:
+            self._meshes.join(token, request.ticket)
+        return []
+
+    def _forward_to_store(self, request: Message) -> list[Message]:
+        return self._supervisor.forward((ActorKind.STORE, ""), request, _NO_STORE)
+
+    def _forward_to_mesh(self, request: m.Request) -> list[Message]:
+        entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
+        slot = (ANSWERED_BY.get(request.command, ActorKind.MESH), entry.stored.id)
+        if request.command != "leave-mesh":
+            return self._supervisor.forward(slot, request, entry.interrupted)
+        # The answer is sent after the actors have ended, when the mesh is deleted.
+        entry.add_ticket(request.ticket)
+        self._supervisor.tell(slot, request)
+        return []
+
+    # Failure and end.
+
+    def _actor_failed(self, failure: m.ActorFailed, now: float) -> list[Message]:
+        slot = self._supervisor.slot_of(failure.actor_id)
+        if slot is None:
+            return []
+        replies = self._supervisor.failed(slot, failure.problem, now)
+        _, mesh = slot
+        if self._stop is not None:
+            return replies
+        if mesh:
+            return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
+        if self._factory.gossip is None or not self._has_control_socket:
+            # The daemon has never worked, so another attempt would only hide the problem from the user.
+            self._shut_down(failure.problem)
+        return replies
+
+    def _mesh_deleted(self, mesh: str, keys_folder: str) -> list[Message]:
+        entry = self._meshes.get(mesh)
+        if entry is None or entry.phase is not MeshPhase.DELETING:
+            return []
+        replies = self._meshes.deleted(mesh, keys_folder)
+        if entry.problem is not None and entry.problem.code == REPLACED and not self._meshes:
+            # Another machine has the keys of this one. `program.py` starts the daemon again, with new keys.
+            self._shut_down(entry.problem)
+        return replies
+
+    def _shut_down(self, problem: Problem | None, stays: m.Leftovers = m.Leftovers.NOTHING) -> None:
+        if stays is m.Leftovers.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
+            # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
+            stays = m.Leftovers.NOTHING
+        if self._stop is None:
+            self._stop = StagedStop(self._supervisor, self._meshes, stays, problem)
+
+    def end(self) -> None:
+        """All other actors have ended."""
+        assert self._stop is not None, "only `act` stops this actor"
+        if self._stop.stays is m.Leftovers.TUNNELS and self._meshes:
+            self._factory.environment.remove_later()
+        super().end()
+        self._finished(self._stop.problem)
 
     def fail(self, failure: Exception) -> None:
         """Nobody supervises the root actor. If it fails, the daemon ends with an error, so that the service manager
         notices."""
         super().fail(failure)
         self._finished(Problem("node-failed", f"the root of the daemon failed: {failure!r}", "see the log"))
-
-    # Beginning.
-
-    def begin(self, now: float) -> Iterable[Message]:
-        self._start_daemon_actor(ActorKind.STORE)
-        return self._send_directory()
-
-    def open(self) -> None:
-        """Start the daemon. Everything begins when this actor gets its first directory."""
-        self.address.tell(self._supervisor.directory())
-
-    def _start_daemon_actor(self, role: ActorKind) -> None:
-        self._supervisor.start(self._factory.make_daemon_actor(role))
-
-    def _send_directory(self) -> Iterable[Message]:
-        """Send a new directory to all actors. Returns the report for `status`."""
-        directory = self._supervisor.directory()
-        before, control = self._directory, directory.slots.get((ActorKind.CONTROL, ""))
-        self._use_directory(directory, self.runtime.now())
-        if control is not None and before is not None and control is not before.slots.get((ActorKind.CONTROL, "")):
-            # A new Control actor has to know the meshes before it gets snapshots about them.
-            for entry in self._meshes.values():
-                control.tell(entry.announcement())
-        for address in self._supervisor.addresses():
-            address.tell(directory)
-        return [self._supervisor.report()]
-
-    # Messages.
-
-    def handle(self, message: Message, now: float) -> Iterable[Message]:
-        match message:
-            case m.Loaded():
-                return self._loaded(message, now)
-            case m.GossipReady():
-                return self._gossip_ready(message)
-            case m.AddressesFound():
-                return self._addresses_found(message)
-            case m.ControlReady():
-                return self._control_ready()
-            case m.Request():
-                return self._request(message, now)
-            case m.DeviceReady(mesh) if mesh in self._meshes:
-                self._meshes[mesh].port = message.listen_port
-            case m.MeshStarted():
-                return self._mesh_supervision.started(message)
-            case m.MeshRekeyed(mesh):
-                return self._mesh_supervision.restart(mesh, now)
-            case m.MeshStopped(mesh, problem):
-                return self._mesh_supervision.stop(mesh, problem, now)
-            case m.MeshLoaded(stored):
-                return self._mesh_supervision.loaded(stored)
-            case m.MeshForgotten(mesh, kept):
-                problem = self._meshes[mesh].problem if mesh in self._meshes else None
-                out = [*self._mesh_supervision.forgotten(mesh, kept)]
-                if problem is not None and problem.code == REPLACED and not self._meshes:
-                    return [*out, *self._shut_down(problem, now)]
-                returning, self._rejoin_requests = self._rejoin_requests, []
-                return out + [each for request in returning for each in self._request(request, now)]
-            case m.StoreFailed():
-                return self._store_failed(message, now)
-            case m.ActorFailed():
-                return self._actor_failed(message, now)
-            case m.ActorStopped(_, actor_id):
-                return self._supervisor.ended(actor_id, now)
-            case m.Reload():
-                return self._reloading.reload(None, now)
-            case m.Shutdown(stays):
-                if stays is m.Leftovers.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
-                    # Hooks for the end have to run before the daemon ends, and they only run when the interfaces are
-                    # removed.
-                    stays = m.Leftovers.NOTHING
-                return self._shut_down(None, now, stays)
-        return []
-
-    def act(self, schedule: Schedule) -> Iterable[Message]:
-        return self._supervisor.tick(schedule)
-
-    def _loaded(self, loaded: m.Loaded, now: float) -> Iterable[Message]:
-        if self._supervisor.is_shutting_down:
-            return []
-        if self._factory.keys is not None:
-            # The store was replaced. Requests to the one before may be lost, so they are repeated.
-            return [entry.store_request for entry in self._meshes.values() if entry.store_request is not None]
-        self._factory.keys = Keys(loaded.identity, loaded.curve)
-        self._meshes.resume(loaded.meshes)
-        if self._clean_up_only:
-            return self._shut_down(None, now)
-        for problem in loaded.problems:
-            # The documents of a damaged database come back by themselves, so this problem is shown only for a day.
-            self._supervisor.add_problem(problem, now + DAY if problem.code == "database-damaged" else inf)
-        for ended in loaded.ended:
-            self._mesh_supervision.show_ended(ended, now)
-        for role in (ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional()):
-            self._start_daemon_actor(role)
-        return self._send_directory()
-
-    def _gossip_ready(self, ready: m.GossipReady) -> Iterable[Message]:
-        first, self._factory.gossip = self._factory.gossip is None, ready
-        return self._start_meshes() if first else self._configure_meshes()
-
-    def _addresses_found(self, found: m.AddressesFound) -> Iterable[Message]:
-        """The addresses of this host have changed. Tell each mesh what to publish in its record."""
-        factory = self._factory
-        if factory.gossip is None or self._supervisor.is_shutting_down:
-            return []
-        factory.gossip, factory.seen = replace(factory.gossip, addresses=found.local), found.seen
-        self.runtime.log("info", "addresses", own=" ".join(found.local), seen=" ".join(found.seen))
-        return self._configure_meshes()
-
-    def _configure_meshes(self) -> Iterable[Message]:
-        """The settings for this node's record in each mesh."""
-        return [self._factory.self_configured(mesh) for mesh in self._meshes]
-
-    def _control_ready(self) -> Iterable[Message]:
-        first, self._has_control_socket = not self._has_control_socket, True
-        return self._start_meshes() if first else []
-
-    @property
-    def _is_ready(self) -> bool:
-        """Whether the daemon has ever been ready to start meshes."""
-        return self._factory.gossip is not None and self._has_control_socket
-
-    def _start_meshes(self) -> Iterable[Message]:
-        """Start the meshes that were on disk, as soon as the daemon is ready."""
-        if not self._is_ready or self._supervisor.is_shutting_down:
-            return []
-        self._reloading.warn_of_unused()
-        for entry in self._meshes.values():
-            self._mesh_supervision.start(entry)
-        self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
-        early, self._early_requests = self._early_requests, []
-        return [
-            *self._send_directory(),
-            *(reply for request in early for reply in self._request(request, self.runtime.now())),
-        ]
-
-    # Requests.
-
-    def _request(self, request: m.Request, now: float) -> Iterable[Message]:
-        try:
-            if self._supervisor.is_shutting_down:
-                raise LocalError("not-ready", "smeg-node is stopping", "start it again")
-            keys = self._factory.keys
-            if keys is None or not self._is_ready:
-                # There is no limit here, because Control limits how many requests may wait.
-                self._early_requests.append(request)
-                return []
-            match request.command:
-                case "new-mesh":
-                    return self._create_mesh(request, keys)
-                case "join-mesh":
-                    return self._join_mesh(request)
-                case "reload":
-                    return self._reloading.reload(request.ticket, now)
-                case command if command in SWITCHES:
-                    return self._reloading.switch(request, now)
-                case "backup":
-                    return [m.TakeBackup(request.ticket)]
-                case "backup-written":
-                    return [m.NoteBackup(request.ticket, self._known_meshes(request.arguments.get("meshes")))]
-                case "root-exported":
-                    entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
-                    return [m.NoteExport(request.ticket, entry.stored.id)]
-                case command if command in MESH_COMMANDS:
-                    return self._forward_to_mesh(request)
-                case command:
-                    raise LocalError("unknown-command", f"smeg-node does not know the command {command!r}")
-        except LocalError as error:
-            return [m.Reply(request.ticket, problem=error.problem)]
-
-    def _known_meshes(self, meshes: object) -> tuple[str, ...]:
-        """The ids in this list that belong to meshes of this node."""
-        return tuple(mesh for mesh in meshes if mesh in self._meshes) if isinstance(meshes, list) else ()
-
-    def _create_mesh(self, request: m.Request, keys: Keys) -> Iterable[Message]:
-        if self._factory.environment.settings.role in ("client", "metered"):
-            hint = "create the mesh on a peer, then join it from this node"
-            raise LocalError(
-                "client-founds", "this node is a client, so others could not connect to it to join its mesh", hint
-            )
-        name = str(request.arguments.get("name", ""))
-        return self._begin_mesh(self._meshes.create(name, keys, request.ticket, self._factory.environment.routed()))
-
-    def _join_mesh(self, request: m.Request) -> Iterable[Message]:
-        arguments = request.arguments
-        token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-        entry = self._meshes.get(token.mesh)
-        if entry is not None and entry.phase is MeshPhase.STOPPING:
-            self._rejoin_requests.append(request)
-            return []
-        if entry is not None and entry.started:
-            return self._forward_to_mesh(replace(request, arguments={**arguments, "mesh": token.mesh}))
-        return self._begin_mesh(self._meshes.join(token, request.ticket))
-
-    def _begin_mesh(self, entry: MeshEntry) -> Iterable[Message]:
-        self._mesh_supervision.start(entry)
-        return self._send_directory()
-
-    def _forward_to_mesh(self, request: m.Request) -> Iterable[Message]:
-        entry = self._meshes.find_running(str(request.arguments.get("mesh", "")))
-        addresses = self._supervisor.addresses([(ANSWERED_BY.get(request.command, ActorKind.MESH), entry.stored.id)])
-        if not addresses:
-            raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
-        entry.track_request(request)
-        addresses[0].tell(request)
-        return []
-
-    # Failure.
-
-    def _store_failed(self, message: m.StoreFailed, now: float) -> Iterable[Message]:
-        self._supervisor.add_problem(message.problem, now + STORE_FAILURE_SHOWN_FOR)
-        self._mesh_supervision.store_failed(message.mesh, now)
-        return [self._supervisor.report()]
-
-    def _actor_failed(self, message: m.ActorFailed, now: float) -> Iterable[Message]:
-        actor_id = message.actor_id
-        slot = self._supervisor.slot_of(actor_id)
-        if slot is None:
-            return self._supervisor.ended(actor_id, now)
-        role, mesh = slot
-        wait = self._supervisor.failed(slot, message.problem, now)
-        if role is ActorKind.DEVICE:
-            self._mesh_supervision.device_failed(mesh, actor_id)
-        out = self._supervisor.ended(actor_id, now)
-        if self._supervisor.is_shutting_down:
-            return out
-        if mesh:
-            return [*out, *self._mesh_supervision.failed(mesh, message.problem, wait, now)]
-        if not self._is_ready:
-            # The daemon has never worked, so another attempt would only hide the problem from the user.
-            return [*out, *self._shut_down(message.problem, now)]
-        self._supervisor.call_at(now + wait, lambda _: self._restart(role))
-        return [*out, *self._send_directory()]
-
-    def _restart(self, role: ActorKind) -> Iterable[Message]:
-        """An actor of the daemon has ended. Start it again, unless the configuration no longer wants it."""
-        # Another change of the configuration may have started it already.
-        if self._supervisor.is_shutting_down or self._supervisor.addresses([(role, "")]):
-            return []
-        if role in OPTIONAL and role not in self._factory.environment.optional():
-            self._supervisor.forget([(role, "")])
-        else:
-            self._start_daemon_actor(role)
-        return self._send_directory()
-
-    # Ending.
-
-    def _shut_down(
-        self, problem: Problem | None, now: float, stays: m.Leftovers = m.Leftovers.NOTHING
-    ) -> Iterable[Message]:
-        if self._supervisor.is_shutting_down:
-            return []
-
-        def finish(_: float) -> Iterable[Message]:
-            if stays is m.Leftovers.TUNNELS and self._meshes:
-                self._factory.environment.remove_later()
-            self._finished(problem)
-            self.address.tell(m.Stop())
-            return []
-
-        return stop_in_stages(self._supervisor, self._meshes, self._mesh_supervision, stays, now, finish)

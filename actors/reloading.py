@@ -5,15 +5,12 @@ A file with a mistake changes nothing. `status` shows the mistake until the next
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from functools import partial
-
 from actors.address import ActorKind
 from actors.environment import Reloaded
 from actors.factory import ActorFactory
 from actors.meshes import Meshes
 from actors.runtime import Runtime
-from actors.supervision import Supervisor
+from actors.supervision import NodeProblems, Supervisor
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -21,68 +18,61 @@ from smeg.model.mesh_settings import without_mesh
 
 SWITCHES = ("exit", "share", "unshare", "ipv4")
 """The commands that change the configuration without its file: exits, shared networks and IPv4."""
+_EXIT_ACTOR = (ActorKind.EXIT, "")
+_NOT_SET_UP = Problem(
+    "actor-failed",
+    "the setting is saved, but this host could not be set up for it",
+    "the daemon tries again; `smeg-cli status` shows the result",
+)
 
 
 class ReloadHandler:
-    """`restart_actor` starts an actor of the daemon again, if the configuration still wants it."""
-
     def __init__(
-        self,
-        runtime: Runtime,
-        factory: ActorFactory,
-        supervisor: Supervisor,
-        meshes: Meshes,
-        restart_actor: Callable[[ActorKind], Iterable[Message]],
+        self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems, meshes: Meshes
     ) -> None:
         self._runtime = runtime
         self._factory = factory
         self._supervisor = supervisor
+        self._problems = problems
         self._meshes = meshes
-        self._restart_actor = restart_actor
+        self._unconfirmed: list[m.Request] = []
+        """Commands of `SWITCHES` that were saved, and wait for the Exit actor to be replaced."""
 
-    def reload(self, ticket: int | None, now: float) -> Iterable[Message]:
-        """`ticket`: the ticket of the request, if somebody waits for an answer."""
-        if self._supervisor.is_shutting_down or self._factory.keys is None:
-            return []
-        self._supervisor.clear_problems("reload-failed")
+    def reload(self, ticket: int | None, now: float) -> list[Message]:
+        """`ticket` is None after SIGHUP, when nobody waits for an answer."""
+        self._problems.clear("reload-failed")
         try:
             reloaded = self._read()
         except LocalError as error:
             self._report_failure(error.problem)
-            refusal = [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
-            return [self._supervisor.report(), *refusal]
-        out = list(self._apply(reloaded, now))
+            return [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
+        out = self._apply(reloaded, now)
         result = {"changed": list(reloaded.at_once), "restart": list(reloaded.restart)}
-        return [*out, *([m.Reply(ticket, result)] if ticket is not None else [])]
+        return [*out, m.Reply(ticket, result)] if ticket is not None else out
 
-    def switch(self, request: m.Request, now: float) -> Iterable[Message]:
+    def switch(self, request: m.Request, now: float) -> list[Message]:
         """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
         switch = self._factory.environment.switch
         if switch is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         reloaded = switch(request.command, request.arguments)
-        out = self._apply(reloaded, now, request)
-        return out if ActorKind.EXIT in reloaded.replaced else [*out, *self._confirm(request, now)]
+        self._unconfirmed.append(request)
+        return self._apply(reloaded, now)
 
-    def _confirm(self, request: m.Request, now: float) -> Iterable[Message]:
+    def confirm_switches(self) -> list[Message]:
         """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
-        addresses = self._supervisor.addresses([(ActorKind.EXIT, "")])
-        if any(self._supervisor.awaiting(address.actor_id) for address in addresses):
-            # An earlier command is replacing the actor.
-            return self._supervisor.stop([(ActorKind.EXIT, "")], now, partial(self._replace, ActorKind.EXIT, request))
-        for address in addresses:
-            address.tell(request)
-        return [] if addresses else [m.Reply(request.ticket, {})]
-
-    def _replace(self, role: ActorKind, request: m.Request | None, now: float) -> Iterable[Message]:
-        out = self._restart_actor(role)
-        return [*out, *self._confirm(request, now)] if request is not None and role is ActorKind.EXIT else out
+        supervisor = self._supervisor
+        if not self._unconfirmed or supervisor.is_stopping(_EXIT_ACTOR):
+            return []
+        requests, self._unconfirmed = self._unconfirmed, []
+        if _EXIT_ACTOR not in supervisor.slots:
+            return [m.Reply(request.ticket, {}) for request in requests]
+        return [reply for request in requests for reply in supervisor.forward(_EXIT_ACTOR, request, _NOT_SET_UP)]
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
         the name is misspelt."""
-        meshes = {mesh: entry.stored.name for mesh, entry in self._meshes.items()}
-        for name in without_mesh(self._factory.environment.settings.routes.meshes, meshes):
+        for name in without_mesh(self._factory.environment.settings.routes.meshes, self._meshes.names()):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
 
@@ -100,9 +90,9 @@ class ReloadHandler:
             return
         self._runtime.log("error", "reload failed", code=problem.code, problem=str(problem))
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
-        self._supervisor.add_problem(Problem("reload-failed", problem.message, hint))
+        self._problems.add(Problem("reload-failed", problem.message, hint))
 
-    def _apply(self, reloaded: Reloaded, now: float, request: m.Request | None = None) -> Iterable[Message]:
+    def _apply(self, reloaded: Reloaded, now: float) -> list[Message]:
         """Tell all actors what has changed, and replace the actors that cannot change while they run."""
         changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
@@ -113,7 +103,6 @@ class ReloadHandler:
         out.append(m.ListenAt(*settings.listen))
         for entry in self._meshes.values():
             out += self._factory.configured(entry.stored)
-        for role in reloaded.replaced:
-            self._supervisor.tell([(role, "")], m.Release())
-            out += self._supervisor.stop([(role, "")], now, partial(self._replace, role, request))
-        return [*out, self._supervisor.report()]
+        for kind in reloaded.replaced:
+            self._supervisor.replace((kind, ""), now)
+        return out

@@ -1,15 +1,17 @@
-"""Stops the actors of a daemon in stages."""
+"""Stops the actors of a daemon in stages.
+
+Each stage begins when all actors of the one before have ended, or when that one has timed out. Before an actor is
+stopped, it gets a `Release`, unless what it holds stays for the next daemon. No actor that fails is started again.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from actors.address import ActorKind
-from actors.mesh_supervision import MeshSupervision
 from actors.meshes import Meshes
-from actors.supervision import Callback, Supervisor
+from actors.supervision import Supervisor
+from actors.wiring import Slot
 from smeg import messages as m
-from smeg.core import Message
+from smeg.errors import Problem
 
 STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
     ((ActorKind.CONTROL,), 2.0),
@@ -32,37 +34,51 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
     ((ActorKind.GOSSIP,), 3.0),
     ((ActorKind.STORE,), 5.0),
 )
-"""The order in which actors are stopped, and the seconds that each stage may take. No actor sends messages to one that
-was stopped in an earlier stage."""
-TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
-"""Actors that get no `Release` if the tunnels stay for the next daemon."""
+"""The order in which actors are stopped, and the seconds that each stage may take. Gossip and the Store come last, so
+that the last messages of the others are still sent and saved."""
+HOLD_TUNNELS = frozenset({ActorKind.DEVICE, ActorKind.PATHS})
+"""A stage with one of these actors gets no `Release` if the tunnels stay for the next daemon."""
 
 
-def stop_in_stages(
-    supervisor: Supervisor,
-    meshes: Meshes,
-    mesh_supervision: MeshSupervision,
-    stays: m.Leftovers,
-    now: float,
-    then: Callback,
-) -> Iterable[Message]:
-    """Begin the first stage. `then` is called after the last one."""
+class StagedStop:
+    def __init__(self, supervisor: Supervisor, meshes: Meshes, stays: m.Leftovers, problem: Problem | None) -> None:
+        """`problem`: why the daemon ends, unless the user has asked for it."""
+        self.stays = stays
+        self.problem = problem
+        self._supervisor = supervisor
+        self._meshes = meshes
+        self._stages_left = list(STAGES)
+        self._stage_deadline: float | None = None
 
-    def stop_stage(number: int, now: float) -> Iterable[Message]:
-        if number == len(STAGES):
-            return then(now)
-        roles, timeout = STAGES[number]
-        # Whether the actors of this stage remove what they hold outside the process.
-        releases = stays is m.Leftovers.NOTHING or (stays is m.Leftovers.TUNNELS and TUNNELS.isdisjoint(roles))
-        if releases and ActorKind.DEVICE in roles:
-            for mesh in meshes:
-                mesh_supervision.start_cleaner(mesh)
-        slots = [(role, mesh) for role in roles for mesh in ("", *meshes)]
-        if releases:
-            supervisor.tell(slots, m.Release())
-        if stays is not m.Leftovers.NOTHING:
-            supervisor.tell([slot for slot in slots if slot[0] is ActorKind.HEARTBEAT], m.Restarting())
-        return supervisor.stop(slots, now, lambda at: stop_stage(number + 1, at), timeout)
+    def advance(self, now: float) -> bool:
+        """Go through as many stages as is possible now. Returns whether the last one is over."""
+        while self._stages_left:
+            kinds, timeout = self._stages_left[0]
+            if self._stage_deadline is None:
+                self._stage_deadline = now + timeout
+            self._stop(kinds, self._stage_deadline)
+            if not self._supervisor.have_ended(self._slots(kinds)):
+                return False
+            del self._stages_left[0]
+            self._stage_deadline = None
+        return True
 
-    supervisor.begin_shutdown()
-    return stop_stage(0, now)
+    def _stop(self, kinds: tuple[ActorKind, ...], deadline: float) -> None:
+        """A second call does no harm: an actor that is stopping gets no more messages."""
+        for kind, mesh in self._slots(kinds):
+            if kind is ActorKind.HEARTBEAT and self.stays is not m.Leftovers.NOTHING:
+                self._supervisor.tell((kind, mesh), m.Restarting())
+        if self._releases(kinds):
+            self._supervisor.release(self._slots(kinds))
+            if ActorKind.DEVICE in kinds:
+                self._meshes.remove_interfaces(deadline)
+        self._supervisor.stop(self._slots(kinds), deadline)
+
+    def _releases(self, kinds: tuple[ActorKind, ...]) -> bool:
+        """Whether the actors of this stage remove what they hold outside the process."""
+        if self.stays is m.Leftovers.TUNNELS:
+            return HOLD_TUNNELS.isdisjoint(kinds)
+        return self.stays is m.Leftovers.NOTHING
+
+    def _slots(self, kinds: tuple[ActorKind, ...]) -> list[Slot]:
+        return [(kind, mesh) for kind, mesh in self._supervisor.slots if kind in kinds]

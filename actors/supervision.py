@@ -1,18 +1,20 @@
-"""The supervisor starts and stops the actors of a daemon, counts their failures, and keeps the problems for `status`.
+"""Starts and stops single actors, and records which of them run, stop or have failed.
 
-It is a plain object that belongs to `Node`, which decides what to start and when. Times are monotonic seconds.
+The supervisor is a plain object that belongs to `Node`, which decides what to start and when. It calls nothing back:
+after each message, `Node` looks at the state of the slots and takes the next step. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections import deque
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
 from math import inf
 
-from actors.address import ActorKind, Address
+from actors.address import Address
 from actors.base import Actor
 from actors.runtime import Runtime
-from actors.wiring import Directory, Slot
+from actors.wiring import Slot, short_name
 from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
@@ -21,11 +23,10 @@ from smeg.schedule import Schedule
 
 DAY = 86400.0
 STOP_TIMEOUT = 8.0
-"""seconds that actors may take to stop while the daemon goes on."""
+"""seconds that an actor may take to stop while the daemon keeps running."""
 MAX_PROBLEMS = 20
-
-Callback = Callable[[float], Iterable[Message]]
-"""Gets the time."""
+MAX_TICKETS = 256
+"""requests that are remembered for each actor. Control lets no more than this wait."""
 
 
 @dataclass(slots=True)
@@ -34,19 +35,18 @@ class Child:
 
     backoff: Backoff
     address: Address | None = None
-    state: str = "running"
+    """None after the actor has ended."""
+    stop_deadline: float | None = None
+    """Set while the actor is stopping. After this time it counts as ended."""
+    was_released: bool = False
+    """Whether the actor was sent `Release`, and has not failed."""
+    restart_at: float | None = None
+    """Set from a failure until the next start."""
     last_error: str = ""
     """Deleted after a day without another failure."""
     failed_at: float = 0.0
-
-
-@dataclass(slots=True, eq=False)
-class PendingCall:
-    """A callback that runs at its deadline, or earlier when the last of these actors has ended."""
-
-    actor_ids: set[int]
-    deadline: float
-    callback: Callback
+    fallback_replies: deque[m.Reply] = field(default_factory=lambda: deque(maxlen=MAX_TICKETS))
+    """An error for each request that was forwarded to the actor. They are sent when it ends."""
 
 
 class Supervisor:
@@ -54,138 +54,174 @@ class Supervisor:
         self._runtime = runtime
         self._node = node
         self._children: dict[Slot, Child] = {}
-        self._pending: list[PendingCall] = []
         self._last_id = 0
-        self._version = 0
-        self._problems: dict[tuple[Problem, str], float] = {}
-        """Until when each problem is shown. The key also has the id of the mesh whose end it explains, if any."""
-        self.is_shutting_down = False
 
-    # Starting.
+    # The state of the slots.
 
-    def start(self, actor: Actor) -> Address:
-        """The other actors learn of the new one from the next directory."""
-        slot = (actor.role, actor.mesh)
-        self._last_id += 1
-        actor.supervisor, actor.address.actor_id = self._node, self._last_id
-        address = self._runtime.start(actor)
-        child = self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
-        child.address, child.state = address, "running"
-        return address
+    @property
+    def slots(self) -> list[Slot]:
+        return list(self._children)
 
-    def directory(self) -> Directory:
-        """A new version of the directory."""
-        self._version += 1
-        running = {slot: child.address for slot, child in self._children.items() if child.address is not None}
-        return Directory(self._version, {**running, (ActorKind.NODE, ""): self._node})
+    def running(self) -> dict[Slot, Address]:
+        """The actors that have not ended, and were not asked to stop."""
+        return {
+            slot: child.address
+            for slot, child in self._children.items()
+            if child.address is not None and child.stop_deadline is None
+        }
 
-    def addresses(self, slots: Iterable[Slot] | None = None) -> list[Address]:
-        """The running actors in these slots, or in all."""
-        children = map(self._children.get, self._children if slots is None else slots)
-        return [child.address for child in children if child is not None and child.address is not None]
+    def have_ended(self, slots: Collection[Slot]) -> bool:
+        """Whether no actor runs or is still stopping in any of these slots."""
+        return all(child.address is None for child in self._children_in(slots))
 
-    def tell(self, slots: Iterable[Slot], message: Message) -> None:
-        for address in self.addresses(slots):
-            address.tell(message)
+    def is_stopping(self, slot: Slot) -> bool:
+        return slot in self._children and self._children[slot].stop_deadline is not None
+
+    def was_released(self, slot: Slot) -> bool:
+        return slot in self._children and self._children[slot].was_released
+
+    def restart_time(self, slot: Slot) -> float | None:
+        """When the actor that has failed in this slot may be started again. None if none has failed."""
+        return self._children[slot].restart_at if slot in self._children else None
 
     def slot_of(self, actor_id: int) -> Slot | None:
-        """None if the actor has been replaced."""
+        """None if the actor already counts as ended."""
         for slot, child in self._children.items():
             if child.address is not None and child.address.actor_id == actor_id:
                 return slot
         return None
 
-    # Stopping.
+    def states(self) -> tuple[m.ActorState, ...]:
+        """The actors as `status` shows them."""
+        return tuple(
+            m.ActorState(
+                short_name(slot),
+                "running" if child.restart_at is None else "restarting",
+                child.backoff.total,
+                child.last_error,
+            )
+            for slot, child in self._children.items()
+        )
 
-    def stop(self, slots: Iterable[Slot], now: float, then: Callback, timeout: float = STOP_TIMEOUT) -> list[Message]:
-        """Tell these actors to stop. `then` is called when all have ended, or after `timeout` seconds."""
-        addresses = self.addresses(slots)
-        if not addresses:
-            return list(then(now))
-        for address in addresses:
-            address.tell(m.Stop())
-        self._pending.append(PendingCall({address.actor_id for address in addresses}, now + timeout, then))
+    def _children_in(self, slots: Iterable[Slot]) -> list[Child]:
+        return [self._children[slot] for slot in slots if slot in self._children]
+
+    # Starting, and sending messages.
+
+    def start(self, actor: Actor) -> Address:
+        """The actor begins to work when it gets its first `Directory`."""
+        slot = (actor.role, actor.mesh)
+        self._last_id += 1
+        actor.address.actor_id = self._last_id
+        actor.supervisor = self._node
+        child = self._children.setdefault(slot, Child(Backoff(self._runtime.random(f"backoff {slot}"))))
+        child.address = self._runtime.start(actor)
+        child.was_released = False
+        child.restart_at = None
+        return child.address
+
+    def tell(self, slot: Slot, message: Message) -> None:
+        """Send a message to the actor in this slot, if it is running."""
+        child = self._children.get(slot)
+        if child is not None and child.address is not None and child.stop_deadline is None:
+            child.address.tell(message)
+
+    def forward(self, slot: Slot, request: Message, if_unanswered: Problem) -> list[Message]:
+        """Pass a message with a `ticket` to the actor that has to answer it.
+
+        If that actor is not running, or ends later, the answer is `if_unanswered`. So no command times out because an
+        actor has failed. Control ignores this answer if the actor has sent its own.
+        """
+        fallback = m.Reply(request.ticket, problem=if_unanswered)
+        if slot not in self.running():
+            return [fallback]
+        self._children[slot].fallback_replies.append(fallback)
+        self.tell(slot, request)
         return []
 
-    def call_at(self, time: float, callback: Callback) -> None:
-        self._pending.append(PendingCall(set(), time, callback))
+    # Stopping.
 
-    def awaiting(self, actor_id: int) -> list[set[int]]:
-        """The groups of actors that are being stopped together with this one. The caller may add to them."""
-        return [pending.actor_ids for pending in self._pending if actor_id in pending.actor_ids]
+    def release(self, slots: Collection[Slot]) -> None:
+        """Make these actors remove what they hold outside the process. It is too late for those that are stopping."""
+        for slot in [slot for slot in self.running() if slot in slots]:
+            self._children[slot].was_released = True
+            self.tell(slot, m.Release())
 
-    def ended(self, actor_id: int, now: float) -> list[Message]:
-        """An actor has stopped or failed. Run the callbacks that have waited only for that."""
-        self._vacate(actor_id)
-        done = [pending for pending in self._pending if pending.actor_ids == {actor_id}]
-        for group in self.awaiting(actor_id):
-            group.remove(actor_id)
-        return self._run(done, now)
+    def stop(self, slots: Collection[Slot], deadline: float) -> None:
+        """Ask these actors to stop. A second call can only bring the deadline forward."""
+        for child in self._children_in(slots):
+            if child.stop_deadline is not None:
+                child.stop_deadline = min(child.stop_deadline, deadline)
+            elif child.address is not None:
+                child.stop_deadline = deadline
+                child.address.tell(m.Stop())
 
-    def failed(self, slot: Slot, problem: Problem, now: float) -> float:
-        """Returns the seconds to wait before the actor is started again."""
+    def replace(self, slot: Slot, now: float) -> None:
+        """Stop an actor whose settings have changed. If it has failed, its successor need not wait any longer."""
+        self.release([slot])
+        self.stop([slot], now + STOP_TIMEOUT)
+        if self.restart_time(slot) is not None:
+            self._children[slot].restart_at = now
+
+    def ended(self, slot: Slot) -> list[Message]:
+        """The actor has ended. Returns the answers to the requests that it may have left open."""
         child = self._children[slot]
-        child.address, child.state, child.last_error, child.failed_at = None, "restarting", problem.message, now
-        return child.backoff.failed(now)
+        child.address = None
+        child.stop_deadline = None
+        replies: list[Message] = list(child.fallback_replies)
+        child.fallback_replies.clear()
+        return replies
+
+    def failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
+        """Like `ended`, and sets the `restart_time`. The wait grows with each failure."""
+        child = self._children[slot]
+        child.was_released = False
+        child.last_error = problem.message
+        child.failed_at = now
+        child.restart_at = now + child.backoff.failed(now)
+        return self.ended(slot)
 
     def forget(self, slots: Iterable[Slot]) -> None:
+        """No actor will run in these slots again."""
         for slot in slots:
             self._children.pop(slot, None)
 
-    def begin_shutdown(self) -> None:
-        self.is_shutting_down = True
-        self._pending.clear()
-
-    def _vacate(self, actor_id: int) -> None:
-        if (slot := self.slot_of(actor_id)) is not None:
-            self._children[slot].address = None
-
-    def _run(self, due: list[PendingCall], now: float) -> list[Message]:
-        self._pending = [pending for pending in self._pending if pending not in due]
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Give up on actors that have not stopped in time, and let old errors expire."""
         out: list[Message] = []
-        for pending in due:
-            # These actors have not stopped in time. Their slots are free now, whatever they do later.
-            for actor_id in pending.actor_ids:
-                self._vacate(actor_id)
-            out += pending.callback(now)
+        for slot, child in self._children.items():
+            if schedule.is_due(child.stop_deadline):
+                out += self.ended(slot)
+            if child.last_error and child.restart_at is None and schedule.is_due(child.failed_at + DAY):
+                child.last_error = ""
         return out
 
-    def tick(self, schedule: Schedule) -> list[Message]:
-        """Run the callbacks that are due, and let problems and errors expire."""
-        out = self._run([pending for pending in self._pending if schedule.is_due(pending.deadline)], schedule.now)
-        expired = [key for key, until in self._problems.items() if schedule.is_due(until)]
-        for key in expired:
-            del self._problems[key]
-        recovered = [child for child in self._children.values() if child.last_error and child.state == "running"]
-        forgiven = [child for child in recovered if schedule.is_due(child.failed_at + DAY)]
-        for child in forgiven:
-            child.last_error = ""
-        return [*out, self.report()] if expired or forgiven else out
 
-    # Reports for `status`.
+class NodeProblems:
+    """The problems that `Node` reports to `status`. Each is shown until it expires or is cleared."""
 
-    def add_problem(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
+    def __init__(self) -> None:
+        self._expiry: dict[tuple[Problem, str], float] = {}
+        """The key also has the id of the mesh whose end the problem explains, if any."""
+
+    def all(self) -> tuple[Problem, ...]:
+        return tuple(problem for problem, _ in self._expiry)
+
+    def add(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
         """If there are too many problems, the one that would expire first is removed."""
-        self._problems.pop((problem, ended_mesh), None)
-        self._problems[problem, ended_mesh] = until
-        if len(self._problems) > MAX_PROBLEMS:
-            del self._problems[min(self._problems, key=lambda key: self._problems[key])]
-
-    def clear_problems(self, code: str) -> None:
-        self._problems = {key: until for key, until in self._problems.items() if key[0].code != code}
+        self._expiry.pop((problem, ended_mesh), None)
+        self._expiry[problem, ended_mesh] = until
+        if len(self._expiry) > MAX_PROBLEMS:
+            del self._expiry[min(self._expiry, key=lambda key: self._expiry[key])]
 
     def why_ended(self, mesh: str) -> Problem | None:
-        return next((problem for problem, ended_mesh in self._problems if ended_mesh == mesh), None)
+        return next((problem for problem, ended_mesh in self._expiry if ended_mesh == mesh), None)
+
+    def clear(self, code: str) -> None:
+        self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if each.code != code}
 
     def clear_ended_meshes(self) -> None:
-        self._problems = {key: until for key, until in self._problems.items() if not key[1]}
+        self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if not mesh}
 
-    def report(self) -> m.Supervised:
-        self._version += 1
-        actors = tuple(
-            m.ActorState(
-                f"{role}@{mesh[:8]}" if mesh else str(role), child.state, child.backoff.total, child.last_error
-            )
-            for (role, mesh), child in self._children.items()
-        )
-        return m.Supervised(self._version, actors, tuple(problem for problem, _ in self._problems))
+    def act(self, schedule: Schedule) -> None:
+        self._expiry = {key: until for key, until in self._expiry.items() if not schedule.is_due(until)}

@@ -1,10 +1,14 @@
-"""The runtime of the daemon: pykka runs each actor on a thread of its own, with real clocks and random numbers from the
-operating system."""
+"""The runtime of the daemon, with real clocks and random numbers from the operating system.
+
+Pykka runs each actor on a thread of its own (`ActorThread`). One more thread waits for all sockets and timers, and
+sends the actors `Readable` and `Tick` (`Poller`).
+"""
 
 from __future__ import annotations
 
 import os
 import random
+import select
 import threading
 import time
 from contextlib import suppress
@@ -13,11 +17,14 @@ import pykka
 
 from actors.address import Address, Addressable
 from actors.logs import log
-from actors.poller import Poller
 from actors.runtime import INBOX_BOUND, URGENT
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.messages import Readable, Tick
+
+MAX_WAIT = 3600.0
+"""seconds that the poller waits if no actor has a deadline."""
+ONE_SHOT = select.EPOLLIN | select.EPOLLONESHOT
 
 
 class ThreadInbox:
@@ -29,6 +36,7 @@ class ThreadInbox:
         self.dropped = 0
         self.waiting = 0
         self.tick_pending = False
+        """Whether a `Tick` is in the inbox. The actor sets its next deadline after it has handled that."""
         self.thread: pykka.ActorRef[ActorThread] | None = None
         """None until the actor is started."""
         self._poller = poller
@@ -81,6 +89,76 @@ class ActorThread(pykka.ThreadingActor):
             self.stop()
         elif isinstance(message, Readable):
             self._poller.watch_again(inbox, message.descriptors)
+
+
+class Poller:
+    """The one thread that waits for descriptors and deadlines. It only sends messages. Any thread may call the
+    methods."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._deadlines: dict[ThreadInbox, float] = {}
+        self._owners: dict[int, ThreadInbox] = {}
+        """The actor that watches each descriptor."""
+        self._wakes_at = 0.0
+        self._epoll = select.epoll()
+        self._wake = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
+        self._epoll.register(self._wake, select.EPOLLIN)
+        threading.Thread(target=self._run, name="poller", daemon=True).start()
+
+    def arm(self, address: ThreadInbox, deadline: float | None) -> None:
+        """Send one `Tick` at this time, in monotonic seconds, and none at the time that was set before."""
+        with self._lock:
+            self._deadlines.pop(address, None)
+            if deadline is None or address.tick_pending:
+                return
+            self._deadlines[address] = deadline
+            sooner = deadline < self._wakes_at
+        if sooner:
+            os.eventfd_write(self._wake, 1)
+
+    def watch(self, address: ThreadInbox, descriptors: tuple[int, ...]) -> None:
+        """Send a `Readable` when one of these descriptors can be read, and then none until `watch_again`."""
+        with self._lock:
+            for each in [each for each, owner in self._owners.items() if owner is address]:
+                del self._owners[each]
+                # The descriptor may be closed already.
+                with suppress(OSError):
+                    self._epoll.unregister(each)
+            for each in descriptors:
+                self._owners[each] = address
+                self._epoll.register(each, ONE_SHOT)
+
+    def watch_again(self, address: ThreadInbox, descriptors: frozenset[int]) -> None:
+        """The actor has read what it wanted from these descriptors."""
+        with self._lock:
+            for each in descriptors:
+                if self._owners.get(each) is address:
+                    self._epoll.modify(each, ONE_SHOT)
+
+    def _run(self) -> None:
+        while True:
+            for address in self._due():
+                address.tell(Tick())
+            readable: dict[ThreadInbox, set[int]] = {}
+            for each, _ in self._epoll.poll(max(0.0, self._wakes_at - time.monotonic())):
+                if each == self._wake:
+                    os.eventfd_read(self._wake)
+                elif (owner := self._owners.get(each)) is not None:
+                    readable.setdefault(owner, set()).add(each)
+            for address, descriptors in readable.items():
+                address.tell(Readable(frozenset(descriptors)))
+
+    def _due(self) -> list[ThreadInbox]:
+        """The actors whose deadline has come."""
+        with self._lock:
+            now = time.monotonic()
+            due = [address for address, deadline in self._deadlines.items() if deadline <= now]
+            for address in due:
+                del self._deadlines[address]
+                address.tick_pending = True
+            self._wakes_at = min(self._deadlines.values(), default=now + MAX_WAIT)
+        return due
 
 
 class ThreadedRuntime:

@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.core import Message
 
 Slot = tuple[ActorKind, str]
-"""A role and a mesh id. The mesh id is empty for the daemon's own actors. One actor at a time runs in each slot."""
+"""A kind of actor, and a mesh id that is empty for the daemon's own actors. A slot has one actor at a time."""
 
 OF_A_MESH = (ActorKind.DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
@@ -204,7 +204,13 @@ SNAPSHOTS = (
     m.PortsOpened,
     m.KeysOnlyHere,
 )
-"""Messages of which the sender keeps the newest. It sends them again to an actor that takes over a role."""
+"""Messages of which the sender keeps the newest. It sends them again to an actor that replaces another."""
+
+
+def short_name(slot: Slot) -> str:
+    """The name of an actor in `status` and in the metrics."""
+    kind, mesh = slot
+    return f"{kind.value}@{mesh[:8]}" if mesh else kind.value
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,13 +229,14 @@ class Directory:
         mesh = getattr(message, "mesh", "")
         if isinstance(message, m.Received):
             return [(BY_CHANNEL[message.channel], mesh)]
-        return [(role, mesh if role in OF_A_MESH else "") for role in LISTENERS[type(message)]]
+        return [(kind, mesh if kind in OF_A_MESH else "") for kind in LISTENERS[type(message)]]
 
     def addresses(self, message: Message) -> tuple[Address, ...]:
         """The addresses of the running actors that listen to `message`."""
-        kind = type(message)
-        mesh = message.mesh.id if kind is m.SaveMesh else getattr(message, "mesh", "")
-        key = (kind, mesh, message.channel) if kind is m.Received else (kind, mesh)
+        channel = message.channel if isinstance(message, m.Received) else None
+        # `SaveMesh` has the whole mesh instead of its id.
+        mesh = "" if isinstance(message, m.SaveMesh) else getattr(message, "mesh", "")
+        key = (type(message), mesh, channel)
         found = self._cache.get(key)
         if found is None:
             slots = self.listeners(message)

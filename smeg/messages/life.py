@@ -23,7 +23,7 @@ class Readable:
 
 @dataclass(frozen=True, slots=True)
 class MeshAnnounced:
-    """A mesh of this node, and its state: starting, active or restarting."""
+    """A mesh of this node, and its state: joining, starting or restarting."""
 
     mesh: str
     name: str
@@ -68,7 +68,7 @@ class ActorState:
 
 @dataclass(frozen=True, slots=True)
 class Supervised:
-    """The states of all actors of the daemon."""
+    """The states of all actors of the daemon, and the problems that Node has found."""
 
     version: int
     actors: tuple[ActorState, ...]
@@ -77,7 +77,7 @@ class Supervised:
 
 @dataclass(frozen=True, slots=True)
 class ActorFailed:
-    """An actor has raised an exception. The runtime sends this to `Node`."""
+    """An actor has raised an exception, and has ended."""
 
     name: str
     actor_id: int
@@ -86,7 +86,7 @@ class ActorFailed:
 
 @dataclass(frozen=True, slots=True)
 class ActorStopped:
-    """An actor has ended and released everything that it held."""
+    """An actor has ended after a `Stop`."""
 
     name: str
     actor_id: int
@@ -100,7 +100,7 @@ class Release:
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """End after all messages that wait already."""
+    """End after handling all earlier messages."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,9 +11,10 @@ from smeg.errors import Problem
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A command from the control endpoint. The actor that carries it out checks `arguments`."""
+    """A command from the control socket. The actor that carries it out checks `arguments`."""
 
     ticket: int
+    """A number that the `Reply` repeats."""
     command: str
     arguments: Mapping[str, Any] = field(repr=False)
     """These may contain a token, so they are never logged."""

@@ -47,6 +47,7 @@ class Control:
     def tell(self, *messages: Message, now: float = 0.0) -> None:
         for message in messages:
             self.actor.handle(message, now)
+        self.actor.settle(now)
 
     def send(self, command: str) -> None:
         self._client.send(encode_request(Command(command, {"mesh": "home"})))

@@ -8,7 +8,6 @@ import pytest
 
 from actors.address import ActorKind
 from actors.base import Actor
-from actors.node import OPTIONAL
 from actors.stop_order import STAGES
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
@@ -17,7 +16,18 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from tests.actors.failing import HB, actor_of, actors, devices_of, fail, freeze, give_devices, two_meshes, whole
+from tests.actors.failing import (
+    HB,
+    actor_of,
+    actors,
+    devices_of,
+    fail,
+    freeze,
+    give_devices,
+    raising,
+    two_meshes,
+    whole,
+)
 
 
 @pytest.fixture
@@ -119,9 +129,9 @@ def test_each_stage_ends_within_its_limit_although_an_actor_never_does(
     world: World, roles: tuple[ActorKind, ...], limit: float
 ) -> None:
     host = world.hosts[1]
-    for role in roles:
-        if role not in OPTIONAL:
-            freeze(actor_of(host, role, "one" if role in OF_A_MESH else ""))
+    for actor in actors(host).values():
+        if actor.role in roles:
+            freeze(actor)
     began = world.runtime.time
     host.shut_down()
     assert world.run(60.0, lambda: bool(host.ended))
@@ -151,6 +161,15 @@ def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(wor
     world.run(30.0)
     assert actors(host) == {}
     assert devices_of(host).existing == []
+
+
+def test_a_device_actor_that_fails_during_a_restart_of_the_daemon_leaves_its_interface(world: World) -> None:
+    host = world.hosts[1]
+    device = actor_of(host, ActorKind.DEVICE, "one")
+    vars(device)["end"] = lambda: raising(m.Stop(), 0.0)
+    actors(host)["node"].address.tell(m.Shutdown(m.Leftovers.EVERYTHING))
+    assert world.run(5.0, lambda: bool(host.ended))
+    assert devices_of(host).existing == ["smeg-one", "smeg-two"]
 
 
 @pytest.mark.parametrize("seconds", [0.0, 0.05, 0.2, 1.0])

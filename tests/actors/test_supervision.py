@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Any
 
 import pytest
 
 from actors.address import ActorKind
 from actors.node import Node
-from actors.supervision import DAY, STOP_TIMEOUT, Supervisor
+from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.schedule import act_until_settled
+from smeg.schedule import Schedule
 from tests.actors.failing import (
     actor_of,
     actors,
@@ -148,19 +146,18 @@ def test_the_others_do_not_see_a_member_restart_its_actors(world: World) -> None
         )
 
 
-def test_a_problem_is_shown_until_it_expires_or_is_cleared(world: World) -> None:
-    host = world.hosts[0]
-    supervisor = Supervisor(host.runtime, actors(host)["node"].address)
+def test_a_problem_is_shown_until_it_expires_or_is_cleared() -> None:
+    problems = NodeProblems()
     written, damaged, lasting = (Problem(code, code) for code in ("store-failed", "database-damaged", "reload-failed"))
-    supervisor.add_problem(lasting)
-    supervisor.add_problem(written, 10.0)
-    supervisor.add_problem(damaged, DAY)
-    assert act_until_settled(supervisor.tick, 0.0) == ([], 10.0)
-    (report,), deadline = act_until_settled(supervisor.tick, 10.0)
-    assert (report.problems, deadline) == ((lasting, damaged), DAY)
-    supervisor.clear_problems("reload-failed")
-    (report,), deadline = act_until_settled(supervisor.tick, DAY)
-    assert (report.problems, deadline) == ((), None)
+    problems.add(lasting)
+    problems.add(written, 10.0)
+    problems.add(damaged, DAY)
+    schedule = Schedule(10.0)
+    problems.act(schedule)
+    assert (problems.all(), schedule.deadline) == ((lasting, damaged), DAY)
+    problems.clear("reload-failed")
+    problems.act(Schedule(DAY))
+    assert problems.all() == ()
 
 
 @pytest.mark.parametrize("role", [ActorKind.ROUTING, ActorKind.STORE, ActorKind.GOSSIP, ActorKind.CONTROL])
@@ -275,15 +272,14 @@ def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: Wor
 
     node = actors(host)["node"]
     assert isinstance(node, Node)
-    mesh_supervision = node._mesh_supervision
-    stop_mesh = mesh_supervision.stop
+    stop_mesh = node._meshes.stop
 
-    def stop_when_busy(mesh: str, problem: Problem | None, now: float) -> Iterable[Message]:
-        del vars(mesh_supervision)["stop"]
+    def fail_and_stop(mesh: str, problem: Problem | None, now: float) -> None:
+        del vars(node._meshes)["stop"]
         fail(broken)
-        return stop_mesh(mesh, problem, now)
+        stop_mesh(mesh, problem, now)
 
-    vars(mesh_supervision)["stop"] = stop_when_busy
+    vars(node._meshes)["stop"] = fail_and_stop
     assert world.run(STOP_TIMEOUT + 5.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
     world.run(20.0)
@@ -315,7 +311,42 @@ def test_a_mesh_that_never_ends_its_actors_is_left_within_the_limit(world: World
     assert world.runtime.time - began < STOP_TIMEOUT + 3.0
 
 
-def test_the_node_is_the_root_and_has_no_supervisor(world: World) -> None:
-    node = actors(world.hosts[0])["node"]
-    assert isinstance(node, Node)
-    assert node.supervisor is None
+def test_a_request_is_answered_if_an_actor_of_the_daemon_fails_with_it_or_is_down(world: World) -> None:
+    host = world.hosts[0]
+    vars(actor_of(host, ActorKind.STORE))["handle"] = raising
+    for _ in range(2):
+        with pytest.raises(LocalError) as refused:
+            host.ask("backup-written", within=0.1)
+        assert refused.value.problem.code == "interrupted"
+    world.run(1.0)
+    assert host.ask("backup-written") == {}
+
+
+def test_an_eviction_is_shown_although_a_leave_has_failed_before(world: World) -> None:
+    host = world.hosts[1]
+    host.disk.is_full = True
+    with pytest.raises(LocalError):
+        host.ask("leave-mesh", mesh="one")
+    host.disk.is_full = False
+    world.hosts[0].ask("evict", mesh="one", node=host.name)
+    assert world.run(20.0, lambda: len(host.disk._meshes) == 1)
+    assert "evicted" in codes(host)
+
+
+def test_a_mesh_that_ends_while_it_is_being_restarted_leaves_no_interface(world: World) -> None:
+    host = world.hosts[1]
+    mesh = host.dashboard.find("one").id
+    # The Device actor has its `Stop` before the `Release` is due.
+    for message in (m.MeshRekeyed(mesh), m.MeshStopped(mesh)):
+        actors(host)["node"].handle(message, host.runtime.now())
+    assert world.run(5.0, lambda: mesh not in host.disk._meshes)
+    assert devices_of(host).existing == ["smeg-two"]
+
+
+def test_a_mesh_for_which_no_configured_port_is_left_takes_any() -> None:
+    world = World(1, 1, wireguard_port=65535)
+    world.start()
+    (host,) = world.hosts
+    for name in ("one", "two"):
+        host.ask("new-mesh", name=name)
+    assert world.run(1.0, lambda: whole(host, "one") and whole(host, "two"))
