@@ -11,13 +11,27 @@ from fastapi.security import HTTPBearer
 from fastapi.staticfiles import StaticFiles
 
 from smeg import __version__
-from smeg.api import admins, events, exits, predecessor_paths, read_operations, rules, shares, write_operations
+from smeg.api import (
+    admins,
+    devices,
+    events,
+    exits,
+    invitations,
+    members,
+    meshes,
+    predecessor_paths,
+    profile,
+    routes,
+    rules,
+    shares,
+    status,
+)
 from smeg.api.daemon import Daemon
 from smeg.api.models import Failure
 from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
 
 PAGE = Path(__file__).parent / "page"
-
+_TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events)
 _ERROR_STATUSES = {
     400: "An argument is invalid.",
     401: "No token, or a wrong one.",
@@ -45,21 +59,19 @@ def make_app(daemon: Daemon) -> FastAPI:
         docs_url=None,
         redoc_url=None,
         redirect_slashes=False,
-        generate_unique_id_function=_operation,
+        generate_unique_id_function=_operation_id,
     )
     app.state.daemon = daemon
-    errors: dict[int | str, dict[str, Any]] = {
-        status: {"model": Failure, "description": meaning} for status, meaning in _ERROR_STATUSES.items()
-    }
+    errors = _error_responses()
     # `Guard` checks the token. This only adds it to the description of the API.
     token = Security(HTTPBearer(auto_error=False, description="The line in smeg-api's token file."))
     dependencies = [token, Depends(known_parameters)]
-    for module in (read_operations, write_operations, admins, exits, events, rules, shares):
+    for module in _TOPICS:
         app.include_router(module.router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
         predecessor_paths.router,
         prefix=PREDECESSOR_PREFIX,
-        responses={status: errors[status] for status in (401, 403, 408, 413, 415, 422, 429)},
+        responses={code: errors[code] for code in (401, 403, 408, 413, 415, 422, 429)},
         dependencies=dependencies,
         tags=["predecessor"],
     )
@@ -68,5 +80,19 @@ def make_app(daemon: Daemon) -> FastAPI:
     return app
 
 
-def _operation(route: APIRoute) -> str:
+def _error_responses() -> dict[int | str, dict[str, Any]]:
+    """The description of the errors that every operation can return.
+
+    FastAPI builds a validator for each `model` of each operation, which would take half a second for all statuses. So
+    only one names the model, and the others refer to it.
+    """
+    content = {"application/json": {"schema": {"$ref": "#/components/schemas/Failure"}}}
+    errors: dict[int | str, dict[str, Any]] = {
+        code: {"description": meaning, "content": content} for code, meaning in _ERROR_STATUSES.items()
+    }
+    errors[400] = {"description": _ERROR_STATUSES[400], "model": Failure}
+    return errors
+
+
+def _operation_id(route: APIRoute) -> str:
     return route.name

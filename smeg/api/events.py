@@ -8,18 +8,21 @@ misses no events.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
+from threading import BoundedSemaphore
 from typing import Annotated, Any
 
 import anyio
 import orjson
 from fastapi import APIRouter, Header, Query, Response
 from fastapi.responses import StreamingResponse
+from pydantic import BaseModel, Field
 from starlette.exceptions import HTTPException
 
 from smeg.answers.journal import MAX_EVENTS
-from smeg.api import models as m
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.read_operations import OneMesh
+from smeg.api.notations import (
+    OneMesh,
+)
 from smeg.api.responses import json
 from smeg.cli.program import problem_fields
 from smeg.errors import SmegError
@@ -31,12 +34,30 @@ POLL_INTERVAL = 0.5
 """seconds."""
 KEEPALIVE_INTERVAL = 10.0
 """seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
-_PERMITS = anyio.CapacityLimiter(MAX_STREAMS)
+_PERMITS = BoundedSemaphore(MAX_STREAMS)
 
 Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
 
 
-@router.get("/events", response_model=m.Events)
+class Event(BaseModel):
+    number: int
+    time: int = Field(description="seconds since 1970")
+    kind: str
+    mesh: str
+    node: str
+    name: str
+    text: str
+    code: str = Field("", description="of a problem")
+
+
+class Events(BaseModel):
+    run: str
+    next: int
+    missed: int
+    events: list[Event]
+
+
+@router.get("/events", response_model=Events)
 def events(
     daemon: DaemonParam,
     mesh: OneMesh = None,
@@ -59,41 +80,37 @@ async def stream(
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
 ) -> Response:
-    """Events as they happen. `away` and `there` say that the daemon does not run, and runs again."""
-    try:
-        _PERMITS.acquire_on_behalf_of_nowait(permit := object())
-    except anyio.WouldBlock:
-        raise HTTPException(429, f"{MAX_STREAMS} streams are open") from None
+    """Events as they happen. The event `away` means that the daemon has stopped, and `there` that it runs."""
+    if not _PERMITS.acquire(blocking=False):
+        raise HTTPException(429, f"{MAX_STREAMS} streams are open")
     try:
         first: dict[str, Any] = {"mesh": mesh, **(_cursor_of(last_event_id) or {"last": last})}
         # An error in the request gets an HTTP status, and is not reported in the stream.
         answer = await anyio.to_thread.run_sync(daemon.ask, "events", first)
     except BaseException:
-        _PERMITS.release_on_behalf_of(permit)
+        _PERMITS.release()
         raise
     # nginx would otherwise collect events before it passes them on.
     headers = {"X-Accel-Buffering": "no"}
-    return StreamingResponse(
-        _event_stream(daemon, mesh, answer, permit), media_type="text/event-stream", headers=headers
-    )
+    return StreamingResponse(_event_stream(daemon, mesh, answer), media_type="text/event-stream", headers=headers)
 
 
-async def _event_stream(
-    daemon: Daemon, mesh: str | None, answer: Mapping[str, Any], permit: object
-) -> AsyncIterator[bytes]:
+async def _event_stream(daemon: Daemon, mesh: str | None, answer: Mapping[str, Any]) -> AsyncIterator[bytes]:
+    """The events in `answer`, and all later ones. Releases the permit of the stream when the client has gone."""
     try:
-        quiet, daemon_gone = 0.0, False
+        quiet_seconds = 0.0
+        daemon_gone = False
         yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
         while True:
             for event in answer.get("events") or []:
                 yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
-                quiet = 0.0
+                quiet_seconds = 0.0
             cursor = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
             await anyio.sleep(POLL_INTERVAL)
-            quiet += POLL_INTERVAL
-            if quiet >= KEEPALIVE_INTERVAL:
+            quiet_seconds += POLL_INTERVAL
+            if quiet_seconds >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
-                quiet = 0.0
+                quiet_seconds = 0.0
             try:
                 answer = await anyio.to_thread.run_sync(daemon.ask, "events", cursor)
             except SmegError as error:
@@ -106,10 +123,11 @@ async def _event_stream(
                 yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
                 daemon_gone = False
     finally:
-        _PERMITS.release_on_behalf_of(permit)
+        _PERMITS.release()
 
 
 def _cursor_of(text: str | None) -> dict[str, Any] | None:
+    """The arguments that ask for the events after the one with this id. None if the text is not an id."""
     run, _, number = (text or "").rpartition(":")
     return {"run": run, "since": int(number) + 1} if run and number.isascii() and number.isdigit() else None
 

@@ -2,45 +2,80 @@
 
 from __future__ import annotations
 
-from fastapi import APIRouter, Response
+from typing import Literal
 
-from smeg.api import bodies
-from smeg.api import models as m
+from fastapi import APIRouter, Response
+from pydantic import BaseModel, Field
+
+from smeg.api.bodies import Body
 from smeg.api.daemon import DaemonParam
+from smeg.api.models import MeshName, NodeName
+from smeg.api.notations import (
+    Name,
+    Truth,
+)
 from smeg.api.responses import json
 from smeg.cli.exits import offer_exit, use_exit
 
 router = APIRouter()
 
 
-@router.get("/exits", response_model=m.Exits)
+class UsingExit(Body):
+    node: Name | None = Field(None, description="Without it, all exits share the traffic.", examples=["tokyo"])
+    or_direct: Truth = Field(False, description="Let traffic leave directly while there is no exit.", examples=[False])
+
+
+class Exit(NodeName):
+    mesh: str
+    state: Literal["alive", "pruned"]
+    used: bool
+    ipv4: bool = Field(False, description="Whether it carries IPv4, too.")
+
+
+class MeshOfExit(MeshName):
+    may_offer: bool = Field(description="Whether this node may be an exit there.")
+
+
+class Exits(BaseModel):
+    uses: bool = Field(description="Whether this node is set to use an exit.")
+    offers: bool = Field(description="Whether this node is set to be one.")
+    exits: list[Exit]
+    meshes: list[MeshOfExit]
+
+
+class UsedExits(BaseModel):
+    exits: list[str] = Field(description="Names.")
+    or_direct: bool
+
+
+@router.get("/exits", response_model=Exits)
 def exits(daemon: DaemonParam) -> Response:
     """The members that offer to be an exit, and what this node is set to do."""
     return json(daemon.ask("exits"))
 
 
-@router.put("/exits/used", response_model=m.UsedExits)
-def use(daemon: DaemonParam, asked: bodies.UsingExit) -> Response:
-    """Send the internet traffic of this host through one exit, or through all. Without an exit it is blocked."""
-    return json(use_exit(daemon.ask, asked.node, asked.or_direct))
+@router.put("/exits/used", response_model=UsedExits)
+def use(daemon: DaemonParam, body: UsingExit) -> Response:
+    """Send the internet traffic of this host through one exit or all. It is blocked while none is reachable."""
+    return json(use_exit(daemon.ask, body.node, body.or_direct))
 
 
-@router.delete("/exits/used", response_model=m.Exits)
+@router.delete("/exits/used", response_model=Exits)
 def use_none(daemon: DaemonParam) -> Response:
     """Let the internet traffic of this host leave directly."""
     daemon.ask("exit", {"use": False})
     return exits(daemon)
 
 
-@router.put("/exits/own", response_model=m.Exits)
+@router.put("/exits/own", response_model=Exits)
 def offer(daemon: DaemonParam) -> Response:
     """Let the other members reach the internet through this host."""
     offer_exit(daemon.ask)
     return exits(daemon)
 
 
-@router.delete("/exits/own", response_model=m.Exits)
+@router.delete("/exits/own", response_model=Exits)
 def offer_none(daemon: DaemonParam) -> Response:
-    """Be no exit any more."""
+    """Stop being an exit."""
     daemon.ask("exit", {"offer": False})
     return exits(daemon)

@@ -11,12 +11,14 @@ from __future__ import annotations
 import asyncio
 import hmac
 import re
-from collections.abc import Callable, Mapping
+import time
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from smeg.allowance import Allowance
 from smeg.api.responses import error_response
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
@@ -25,10 +27,12 @@ MAX_BODY = 512 * 1024
 """The most bytes of a body. A request to the daemon has room for them."""
 BODY_TIMEOUT = 10.0
 """seconds to wait for the whole body."""
-RATE, BURST = 50.0, 200
-"""Requests with the token per second, and the most at once."""
-REJECTED_RATE, REJECTED_BURST = 5.0, 20
-"""Rejected requests per second, and the most at once."""
+RATE = 50.0
+"""Accepted requests per second."""
+BURST = 200
+REJECTED_RATE = 5.0
+"""Rejected requests per second. They have their own limit, so that guessing the token does not slow down its owner."""
+REJECTED_BURST = 20
 GUARDED = "/api/"
 """Paths that begin with this need the token, except those in `OPEN`."""
 OPEN = frozenset({"/api/openapi.json"})
@@ -96,60 +100,38 @@ def check_body(method: str, headers: Headers, size: int) -> Refused | None:
 
 
 def _has_token(token: Secret, headers: Headers) -> bool:
-    found = headers.getlist("authorization")
-    scheme, _, given = found[0].partition(" ") if len(found) == 1 else ("", "", "")
-    return scheme.lower() == "bearer" and hmac.compare_digest(given.strip().encode(), token.reveal())
+    values = headers.getlist("authorization")
+    if len(values) != 1:
+        return False
+    scheme, _, sent = values[0].partition(" ")
+    return scheme.lower() == "bearer" and hmac.compare_digest(sent.strip().encode(), token.reveal())
 
 
 def _refused(status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None) -> Refused:
     return Refused(status, Problem(code, message, hint), headers or {})
 
 
-class Bucket:
-    """A token bucket. It allows `burst` events at once, and then `rate` per second. It is full at first."""
-
-    def __init__(self, rate: float, burst: int) -> None:
-        self._rate = rate
-        self._burst = burst
-        self._left = float(burst)
-        self._at: float | None = None
-
-    def take(self, now: float) -> float:
-        """Take one token. Returns 0 if there was one, and otherwise the seconds until there will be one."""
-        passed = now - self._at if self._at is not None else 0.0
-        self._left = min(float(self._burst), self._left + max(0.0, passed) * self._rate)
-        self._at = now
-        if self._left >= 1:
-            self._left -= 1
-            return 0.0
-        return (1 - self._left) / self._rate
-
-
 class Guard:
-    """Wraps an application. `now` returns monotonic seconds."""
+    """Wraps an ASGI application, and passes on only the requests that pass all checks."""
 
-    def __init__(
-        self, app: ASGIApp, policy: AccessPolicy, now: Callable[[], float], requests: float = RATE, burst: int = BURST
-    ) -> None:
+    def __init__(self, app: ASGIApp, policy: AccessPolicy) -> None:
         self._app = app
         self._policy = policy
-        self._now = now
-        self._accepted = Bucket(requests, burst)
-        self._rejected = Bucket(REJECTED_RATE, REJECTED_BURST)
+        self._accepted = Allowance(RATE, BURST)
+        self._rejected = Allowance(REJECTED_RATE, REJECTED_BURST)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
-            if scope["type"] == "lifespan":
-                await self._app(scope, receive, send)
             return
-        method, path, headers = str(scope["method"]), str(scope["path"]), Headers(scope=scope)
+        method = str(scope["method"])
+        path = str(scope["path"])
+        headers = Headers(scope=scope)
         send = _hardened(send, path)
         declared = _content_length(headers)
         refused = check_request(self._policy, path, headers) or check_body(method, headers, declared)
-        bucket = self._accepted if refused is None else self._rejected
-        wait = bucket.take(self._now())
-        if wait > 0:
-            retry_after = {"retry-after": str(max(1, round(wait)))}
+        allowance = self._accepted if refused is None else self._rejected
+        if not allowance.take(time.monotonic()):
+            retry_after = {"retry-after": str(max(1, round(allowance.wait())))}
             refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
         body = b""
         if refused is None:
@@ -167,6 +149,7 @@ class Guard:
 
 
 def _content_length(headers: Headers) -> int:
+    """The declared length of the body. An invalid one counts as too long."""
     length = headers.get("content-length", "0")
     return int(length) if length.isascii() and length.isdigit() and len(length) < 16 else MAX_BODY + 1
 
@@ -183,6 +166,7 @@ async def _read(receive: Receive) -> bytes:
 
 
 def _replayed(body: bytes, receive: Receive) -> Receive:
+    """A `receive` function that first returns the body, which the guard has already read."""
     replayed = False
 
     async def again() -> Message:

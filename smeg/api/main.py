@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -43,11 +42,11 @@ def main(
     privileges, and runs until it gets SIGTERM. `smeg-cli service install --api` runs it as a service.
     """
     try:
-        # Slow to import, and only installed with the optional dependencies for the API.
+        # These need the optional dependencies of the API, which may not be installed.
         from smeg.api.app import make_app
         from smeg.api.daemon import Daemon
         from smeg.api.guard import AccessPolicy, Guard
-        from smeg.api.serving import listen, serve
+        from smeg.api.serving import listen, make_server
         from smeg.api.token_file import read_or_make_token
     except ModuleNotFoundError as error:
         report("error", f"the package {error.name} is not installed")
@@ -60,10 +59,10 @@ def main(
         with listen(host, port) as listening:
             bound = int(listening.getsockname()[1])
             policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
-            app = Guard(make_app(Daemon(socket or default_socket(), timeout)), policy, time.monotonic)
+            app = Guard(make_app(Daemon(socket or default_socket(), timeout)), policy)
             shown = f"[{host}]" if ":" in host else host
             report("serving", f"http://{shown}:{bound}/ with the token in {file}")
-            serve(app, listening)
+            make_server(app).run([listening])
     except SmegError as error:
         report_error(error.problem)
         sys.exit(1)

@@ -1,6 +1,6 @@
-"""Lets requests use common notations for values: `"443"` for a port, or `24h` for a duration.
+"""The types of values in requests. They accept common notations: `"443"` for a port, or `24h` for a duration.
 
-A value of another type may also be a string that stands for it. The description of the API says so, too.
+The OpenAPI description lists these notations, too.
 """
 
 from __future__ import annotations
@@ -10,10 +10,12 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Annotated, Any
 
+from fastapi import Path, Query
 from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
+from smeg.cli.joining import MAX_TOKEN
 from smeg.config.values import granted_prefix, label, tag, word
 from smeg.documents.pasted_tokens import bare_token
 from smeg.errors import LocalError
@@ -85,7 +87,6 @@ MeshRange = Annotated[str, AfterValidator(lambda text: str(read_range(notation.o
 """The IPv4 network of a mesh."""
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""
-MAX_TOKEN = 32 * 1024
 Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(bare_token)]
 """A token. Text that was pasted around it is removed."""
 Invitation = Annotated[
@@ -95,3 +96,7 @@ Invitation = Annotated[
 ]
 """A token or a short code."""
 Address = Annotated[str, AfterValidator(lambda text: str(ip_address(text.strip())))]
+MeshInPath = Annotated[
+    Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])
+]
+OneMesh = Annotated[Name | None, Query(alias="mesh", description="Only this mesh.", examples=["paris"])]

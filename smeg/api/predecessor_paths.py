@@ -14,10 +14,9 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
-from smeg.api import bodies
+from smeg.api.bodies import Body
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import WHOLE, Alias, Label, Token
-from smeg.api.read_operations import Mesh
+from smeg.api.notations import WHOLE, Alias, Label, MeshInPath, Token
 from smeg.api.responses import json
 from smeg.cli.joining import JOIN_TIMEOUT
 from smeg.errors import LocalError, SmegError
@@ -74,7 +73,7 @@ class OldJoined(BaseModel):
 OldPort = Annotated[int, Field(ge=1024, lt=65535), WHOLE]
 
 
-class OldSettings(bodies.Body):
+class OldSettings(Body):
     """The settings that the predecessor had for each mesh. Only `alias` and `description` are used. The others are in
     the configuration, for the whole node."""
 
@@ -117,18 +116,18 @@ def meshes(daemon: DaemonParam) -> Response:
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
-def mesh(daemon: DaemonParam, mesh: Mesh) -> Response:
+def mesh(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """A mesh with its nodes."""
     return json(_mesh(daemon, mesh))
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
 def create(daemon: DaemonParam, body: OldCreating) -> Response:
-    """Make a mesh."""
+    """Create a mesh."""
     _refuse_port(body.port)
     name = body.name or f"mesh-{secrets.token_hex(4)}"
     mesh_id = str((daemon.ask("new-mesh", {"name": name}).get("mesh") or {}).get("id", ""))
-    _describe(daemon, mesh_id, body)
+    _set_profile(daemon, mesh_id, body)
     return json({"meshid": mesh_id, **body.notes()})
 
 
@@ -139,11 +138,11 @@ def join(daemon: DaemonParam, body: OldJoining) -> Response:
     if not body.bootstrap.startswith("smeg"):
         raise LocalError("no-token", "joining needs a token: put the token of an invitation into bootstrap")
     joined = daemon.ask("join-mesh", {"token": body.bootstrap}, JOIN_TIMEOUT)
-    _describe(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
+    _set_profile(daemon, str((joined.get("mesh") or {}).get("id", "")), body)
     return json({"status": "success", **body.notes()})
 
 
-def _describe(daemon: Daemon, mesh: str, body: OldSettings) -> None:
+def _set_profile(daemon: Daemon, mesh: str, body: OldSettings) -> None:
     for name in ("alias", "description"):
         if text := getattr(body, name):
             daemon.ask(f"put-{name}", {"mesh": mesh, name: text})

@@ -13,9 +13,11 @@ from typing import Any
 
 import orjson
 
+from smeg.cli.queries import search
 from smeg.errors import LocalError
 
 TIMEOUT = 5
+"""seconds."""
 MEMORY = 1024 * 1024 * 1024
 """The limit of the process's address space in bytes."""
 MAX_RESULT = 16 * 1024 * 1024
@@ -39,8 +41,6 @@ def evaluate(expression: str, members: list[Any]) -> Any:
 
 
 def _main() -> None:
-    from smeg.cli.queries import search
-
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY, MEMORY))
     resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT, TIMEOUT))
     request = orjson.loads(sys.stdin.buffer.read())

@@ -42,7 +42,7 @@ def install_error_handlers(app: FastAPI) -> None:
         return error_response(status_of(error.problem), error.problem)
 
     @app.exception_handler(RequestValidationError)
-    def unreadable(request: Request, error: RequestValidationError) -> Response:
+    def invalid_request(request: Request, error: RequestValidationError) -> Response:
         message = "; ".join(_describe(mistake) for mistake in error.errors()[:_MAX_MISTAKES])
         return error_response(422, Problem("bad-request", message, "see /api/openapi.json for the expected form"))
 
@@ -81,7 +81,8 @@ def known_parameters(request: Request) -> None:
 
 def _describe(mistake: Any) -> str:
     """The location and the description of a mistake."""
-    location, reason = tuple(mistake.get("loc", ())), str((mistake.get("ctx") or {}).get("error", ""))
+    location = tuple(mistake.get("loc", ()))
+    reason = str((mistake.get("ctx") or {}).get("error", ""))
     if mistake.get("type") == "json_invalid":
         return f"{location[0]}: is not valid JSON at character {location[-1]}: {reason}"
     return f"{'.'.join(str(part) for part in location)}: {reason or mistake.get('msg', 'is wrong')}"

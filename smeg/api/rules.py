@@ -5,54 +5,145 @@ from __future__ import annotations
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Response
+from pydantic import BaseModel, ConfigDict, Field
 
-from smeg.api import bodies
-from smeg.api import models as m
+from smeg.api.bodies import Body
 from smeg.api.daemon import DaemonParam
-from smeg.api.notations import Name
-from smeg.api.read_operations import Mesh
+from smeg.api.models import MeshName, NodeName
+from smeg.api.notations import (
+    DURATION,
+    WHOLE,
+    MeshInPath,
+    Name,
+    Truth,
+)
 from smeg.api.responses import json
+from smeg.local.mesh_rules import LONGEST_TRIAL
+from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 
 router = APIRouter()
 
 
-@router.get("/meshes/{mesh}/rules", response_model=m.MeshRules)
-def rules(daemon: DaemonParam, mesh: Mesh) -> Response:
+MAX_VERSION = 2**31 - 1
+
+
+class RulesText(Body):
+    text: str = Field(max_length=MAX_TEXT_OF_RULES, description="YAML.", examples=["allow: [{from: all, to: all}]"])
+
+
+class NewRules(RulesText):
+    version: Annotated[int, Field(ge=0, le=MAX_VERSION), WHOLE] | None = Field(
+        None, description="The version that these rules change; by default the one that the text names.", examples=[1]
+    )
+    replace: Truth = Field(False, description="Whether to replace newer ones by another admin.", examples=[False])
+    trial: Annotated[int, Field(ge=1, le=LONGEST_TRIAL), DURATION] | None = Field(
+        None,
+        alias="confirm_within",
+        description="Unless they are confirmed, the former rules come back after this time.",
+        examples=[60],
+    )
+
+
+class EnforcingMember(NodeName):
+    alive: bool
+    state: str = Field(description="`enforced`, `not yet`, `off` or `cannot`.")
+    version: int
+    problem: str
+
+
+class MeshRules(BaseModel):
+    mesh: MeshName
+    version: int = Field(description="0 if the mesh never had rules.")
+    text: str | None = Field(description="YAML. Null if the mesh has no rules.")
+    signed: int | None = Field(description="When they were signed, in seconds since 1970.")
+    by: str = Field(description="Who signed them.")
+    trial_until: int | None = Field(description="When the former rules come back, in seconds since 1970.")
+    members: list[EnforcingMember]
+    phones: int
+    unproven: list[str] = Field(description="A sentence for each kind of allowed source whose packets can be forged.")
+    gone: list[str] = Field(description="Names in the rules whose nodes have left the mesh.")
+    lost_by: list[str] = Field(description="Admins who signed this version at the same time. Theirs are not in force.")
+
+
+class RulesMistake(BaseModel):
+    line: int
+    message: str
+
+
+class RulesChange(BaseModel):
+    model_config = ConfigDict(populate_by_name=True)
+
+    gained: bool
+    from_: str = Field(alias="from")
+    to: str
+    services: str
+
+
+class CheckedRules(BaseModel):
+    mistakes: list[RulesMistake]
+    warnings: list[RulesMistake] = Field(description="Names that stand for nobody now.")
+    blocks_everything: bool = Field(description="Whether they allow nothing.")
+    moved: list[str] = Field(description="Names that stand for other machines than in the present rules.")
+    changes: list[RulesChange]
+    unable: list[EnforcingMember] = Field(description="Members that cannot enforce rules.")
+
+
+class AppliedRules(BaseModel):
+    version: int
+    trial_until: int | None = None
+    already: bool = False
+
+
+class Allowed(BaseModel):
+    model_config = ConfigDict(populate_by_name=True)
+
+    mesh: str
+    from_: str = Field(alias="from")
+    to: str
+    allowed: bool
+    line: int | None = Field(description="The line of the rule that allows it.")
+    rule: str
+    version: int
+    services: str = Field(description="Everything that the first reaches at the second.")
+
+
+@router.get("/meshes/{mesh}/rules", response_model=MeshRules)
+def rules(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """The rules of a mesh, and which members enforce them."""
     return json(daemon.ask("rules", {"mesh": mesh}))
 
 
-@router.post("/meshes/{mesh}/rules/check", response_model=m.CheckedRules)
-def check_rules(daemon: DaemonParam, mesh: Mesh, asked: bodies.RulesText) -> Response:
-    """Find mistakes in other rules, and the access that members would gain or lose by them. Nothing is changed."""
-    return json(daemon.ask("rules-check", {"mesh": mesh, "text": asked.text}))
+@router.post("/meshes/{mesh}/rules/check", response_model=CheckedRules)
+def check_rules(daemon: DaemonParam, mesh: MeshInPath, body: RulesText) -> Response:
+    """Find mistakes in new rules, and the access that members would gain or lose by them. Nothing is changed."""
+    return json(daemon.ask("rules-check", {"mesh": mesh, "text": body.text}))
 
 
-@router.put("/meshes/{mesh}/rules", response_model=m.AppliedRules)
-def apply_rules(daemon: DaemonParam, mesh: Mesh, asked: bodies.NewRules) -> Response:
-    """Let other rules count. Needs the mesh's admin key on this node."""
-    return json(daemon.ask("rules-apply", {"mesh": mesh, **asked.model_dump(exclude_none=True)}))
+@router.put("/meshes/{mesh}/rules", response_model=AppliedRules)
+def apply_rules(daemon: DaemonParam, mesh: MeshInPath, body: NewRules) -> Response:
+    """Apply new rules. Needs the mesh's admin key on this node."""
+    return json(daemon.ask("rules-apply", {"mesh": mesh, **body.model_dump(exclude_none=True)}))
 
 
-@router.post("/meshes/{mesh}/rules/confirm", response_model=m.AppliedRules)
-def confirm_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
+@router.post("/meshes/{mesh}/rules/confirm", response_model=AppliedRules)
+def confirm_rules(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """Keep the rules that are on trial."""
     return json(daemon.ask("rules-confirm", {"mesh": mesh}))
 
 
-@router.post("/meshes/{mesh}/rules/undo", response_model=m.AppliedRules)
-def undo_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
-    """End a trial at once, and bring the former rules back."""
+@router.post("/meshes/{mesh}/rules/undo", response_model=AppliedRules)
+def undo_rules(daemon: DaemonParam, mesh: MeshInPath) -> Response:
+    """End a trial at once, and restore the previous rules."""
     return json(daemon.ask("rules-undo", {"mesh": mesh}))
 
 
-@router.delete("/meshes/{mesh}/rules", response_model=m.AppliedRules)
-def remove_rules(daemon: DaemonParam, mesh: Mesh) -> Response:
+@router.delete("/meshes/{mesh}/rules", response_model=AppliedRules)
+def remove_rules(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """Remove all rules, so that everybody reaches everything."""
     return json(daemon.ask("rules-remove", {"mesh": mesh}))
 
 
-@router.get("/allowed", response_model=m.Allowed)
+@router.get("/allowed", response_model=Allowed)
 def allowed(
     daemon: DaemonParam,
     destination: Annotated[Name, Query(description="A member or a phone.", examples=["tokyo"])],

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from typing import Any
 
 import uvicorn
 from starlette.types import ASGIApp
@@ -18,8 +17,7 @@ CLOSE_IDLE_ABOVE = 56
 MAX_HEAD = 16 * 1024
 """The most bytes of a request's first line and headers."""
 IDLE_SECONDS = 10
-"""seconds between two checks whether a connection is idle. It is closed at the second check in a row that finds it
-so."""
+"""seconds between two checks whether a connection is idle. It is closed if it was idle from one check to the next."""
 SHUTDOWN_TIMEOUT = 3
 """seconds for unfinished responses when the service stops."""
 
@@ -32,8 +30,10 @@ class Connection(H11Protocol):
         super().connection_made(transport)
         self._opened_at = self.loop.time()
         self._make_room()
-        self._idle_after: object = self
-        """The last response when the connection was found idle. The connection itself if it was busy."""
+        self._was_idle = False
+        """Whether the connection was idle at the last check."""
+        self._checked_request = self.cycle
+        """The newest request at the last check."""
         self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     @property
@@ -52,11 +52,11 @@ class Connection(H11Protocol):
             min(idle, key=lambda each: (each.cycle is not None, each._opened_at)).transport.close()
 
     def _check_idle(self) -> None:
-        is_idle = self._is_idle
-        if is_idle and self._idle_after is self.cycle:
+        if self._is_idle and self._was_idle and self.cycle is self._checked_request:
             self.transport.close()
             return
-        self._idle_after = self.cycle if is_idle else self
+        self._was_idle = self._is_idle
+        self._checked_request = self.cycle
         self._timer = self.loop.call_later(IDLE_SECONDS, self._check_idle)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -79,15 +79,15 @@ def listen(address: str, port: int) -> socket.socket:
     return listening
 
 
-def serve(app: ASGIApp, listening: socket.socket) -> None:
-    """Serve until SIGTERM or SIGINT."""
-    application: Any = app
+def make_server(app: ASGIApp) -> uvicorn.Server:
+    """A server for an application. Its method `run` serves until SIGTERM or SIGINT."""
     config = uvicorn.Config(
-        application,
+        app,
         http=Connection,
         ws="none",
         loop="asyncio",
         lifespan="off",
+        log_config=None,
         log_level="warning",
         access_log=False,
         server_header=False,
@@ -97,4 +97,4 @@ def serve(app: ASGIApp, listening: socket.socket) -> None:
         timeout_keep_alive=IDLE_SECONDS,
         timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
     )
-    uvicorn.Server(config).run([listening])
+    return uvicorn.Server(config)

@@ -5,14 +5,21 @@ from __future__ import annotations
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Response
+from pydantic import BaseModel, Field
 
-from smeg.api import bodies
-from smeg.api import models as m
+from smeg.api.bodies import Body
 from smeg.api.daemon import DaemonParam
-from smeg.api.notations import MeshRange, Network
-from smeg.api.read_operations import Mesh
+from smeg.api.models import MeshName, NodeName
+from smeg.api.notations import (
+    Label,
+    MeshInPath,
+    MeshRange,
+    Network,
+    Truth,
+)
 from smeg.api.responses import json
-from smeg.cli.sharing import share_network, switch_ipv4
+from smeg.cli.ipv4 import disable_ipv4, enable_ipv4
+from smeg.cli.sharing import share_network
 
 router = APIRouter()
 Range = Annotated[
@@ -20,37 +27,79 @@ Range = Annotated[
 ]
 
 
-@router.get("/shares", response_model=m.Shares)
+class Sharing(Body):
+    network: Network = Field(description="A network that this host reaches.", examples=["192.168.1.0/24"])
+    also_as: Network | None = Field(
+        None,
+        alias="as",
+        description="Other addresses for the same machines, if `network` is also somewhere else.",
+        examples=["10.201.0.0/24"],
+    )
+    site: Label | None = Field(
+        None,
+        description="A name for the site of the network; by default the name of this node. Nodes that share the same "
+        "network at the same site replace each other.",
+        examples=["office"],
+    )
+    translate: Truth = Field(
+        True,
+        description="Without it, machines there see the members' own addresses, and need a route back.",
+        examples=[True],
+    )
+
+
+class Share(NodeName):
+    network: str
+    range: str = Field(description="Other addresses for the same machines, in case two sites have the same network.")
+    mesh: str
+    state: str = Field(description="`alive`, `pruned`, or `self` for this node.")
+    site: str
+    translated: bool = Field(description="Whether the network needs no route back to the mesh.")
+    used: bool
+
+
+class MeshOfShare(MeshName):
+    may_share: bool = Field(description="Whether this node may share the network that was asked about there.")
+    may_ask_for_ipv4: bool = Field(description="Whether it may give all members IPv4 addresses.")
+    ipv4_for_all: bool = Field(description="Whether an admin has done so, or this node asks for it.")
+
+
+class Shares(BaseModel):
+    shares: list[Share]
+    meshes: list[MeshOfShare]
+
+
+@router.get("/shares", response_model=Shares)
 def shares(daemon: DaemonParam) -> Response:
     """The networks that members share."""
     return json(daemon.ask("shares"))
 
 
-@router.put("/shares", response_model=m.Shares)
-def share(daemon: DaemonParam, asked: bodies.Sharing) -> Response:
+@router.put("/shares", response_model=Shares)
+def share(daemon: DaemonParam, body: Sharing) -> Response:
     """Let all members reach a network through this host."""
-    share_network(daemon.ask, asked.network, asked.site, asked.translate, asked.also_as or "")
+    share_network(daemon.ask, body.network, body.site, body.translate, body.also_as or "")
     return shares(daemon)
 
 
-@router.delete("/shares", response_model=m.Shares)
+@router.delete("/shares", response_model=Shares)
 def unshare(
     daemon: DaemonParam, network: Annotated[Network, Query(description="A network that this host shares.")]
 ) -> Response:
-    """Do not share a network any more."""
+    """Stop sharing a network."""
     daemon.ask("unshare", {"network": network})
     return shares(daemon)
 
 
-@router.put("/meshes/{mesh}/ipv4", response_model=m.Shares)
-def ask_for_ipv4(daemon: DaemonParam, mesh: Mesh, net: Range = None) -> Response:
+@router.put("/meshes/{mesh}/ipv4", response_model=Shares)
+def ask_for_ipv4(daemon: DaemonParam, mesh: MeshInPath, net: Range = None) -> Response:
     """Give all members IPv4 addresses."""
-    switch_ipv4(daemon.ask, mesh, True, net or "")
+    enable_ipv4(daemon.ask, mesh, net or "")
     return shares(daemon)
 
 
-@router.delete("/meshes/{mesh}/ipv4", response_model=m.Shares)
-def ask_for_none(daemon: DaemonParam, mesh: Mesh) -> Response:
+@router.delete("/meshes/{mesh}/ipv4", response_model=Shares)
+def ask_for_none(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """Take the IPv4 addresses back. Members keep them while anybody shares an IPv4 network or asks for IPv4."""
-    switch_ipv4(daemon.ask, mesh, False)
+    disable_ipv4(daemon.ask, mesh)
     return shares(daemon)

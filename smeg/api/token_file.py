@@ -36,7 +36,8 @@ def read_or_make_token(path: Path) -> Secret:
 
 
 def _read(path: Path, descriptor: int) -> bytes:
-    status, quoted = os.fstat(descriptor), shlex.quote(str(path))
+    status = os.fstat(descriptor)
+    quoted = shlex.quote(str(path))
     mode = stat.S_IMODE(status.st_mode)
     if not stat.S_ISREG(status.st_mode) or status.st_uid not in (0, os.geteuid()):
         message = f"{path} is not a file of this user"

@@ -1,6 +1,21 @@
-"""`smeg-cli`: sends commands to the daemon over the control socket and shows the results.
+"""`smeg-cli`: sends requests to the daemon over the control socket, and shows the results.
 
-`main` lists all commands, and has the short ones. `program` has what they share: options, exit status and errors.
-`views` turns results into tables. A new command needs a function, a place in `main`, and an answer in the daemon: in
-`smeg/answers/queries.py` if it only shows something, otherwise in `smeg/local/requests.py`.
+A new command needs a function with click's decorators, and an entry in `main.py`. If it needs a new answer from the
+daemon, that goes into `smeg/answers/queries.py` if it only shows something, otherwise into `smeg/local/requests.py`.
+
+`main.py` names the module of each command. The other files are shared by commands:
+
+    program               the shared options, errors and the exit status
+    settings              the values of these options; `ask` sends a request, and `show` prints a result
+    parameters            types of arguments, such as MESH and durations
+    network_parameters    types for prefixes, networks, addresses and tags
+    tables                tables, colours, and the text of values
+    files, polling, qr    files that the user names; waiting for a condition; QR codes
+    losses                the warning before a mesh loses its last admin
+    daemon_process        starting and restarting smeg-node
+    config_update         writing the options of `up` into the configuration
+    exit_without_daemon   the block of internet traffic while smeg-node does not run
+    sudo                  `sudo` in the commands that messages propose
+    sections              the headings in `--help`
+    old_names             the commands and options of the predecessor
 """

@@ -1,4 +1,4 @@
-"""`smeg-cli backup` and `restore`: saves everything that a node keeps on disk in one encrypted file, and puts it back.
+"""`smeg-cli backup` and `restore`: save the state folder in one encrypted file, and restore it.
 
 If the daemon runs, it makes the copy of its state, so that the copy is consistent. Otherwise the state folder is read
 here.
@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -21,16 +21,20 @@ from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.decoding import decode
+from smeg.documents.keys import Secret
+from smeg.edges.disk.backup import restore_archive
+from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.disk.lock import StateLock
+from smeg.edges.disk.sealed import check, seal, unseal
+from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
-
-if TYPE_CHECKING:
-    from smeg.documents.keys import Secret
 
 _BACKUP_TIMEOUT = 60.0
 """seconds for the daemon to copy its state."""
 _MAX_PASSPHRASE = 4096
 """bytes."""
 _MAX_ATTEMPTS = 3
+"""How often a passphrase can be typed."""
 
 passphrase_option = click.option(
     "--passphrase-file",
@@ -53,9 +57,6 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
     """
     with new_file(file, PRIVATE) as write:
         secret = read_passphrase(passphrase_file, confirm=True)
-        # Slow to import.
-        from smeg.edges.disk.sealed import seal
-
         with state_archive(settings, config_file) as (archive, confirm_written):
             write(seal(archive, secret))
             with suppress(LocalError):
@@ -72,13 +73,9 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
 def restore(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Restore the keys and meshes from a backup.
 
-    Stop smeg-node first. Its state folder must not contain a mesh. This machine takes the place of the one that the
-    backup comes from, which must no longer run smeg-node.
+    Stop smeg-node first. Its state folder must not contain a mesh. This machine replaces the one on which the
+    backup was made, so that one must no longer run smeg-node.
     """
-    from smeg.edges.disk.backup import restore_archive
-    from smeg.edges.disk.keyfiles import private_folder
-    from smeg.edges.disk.lock import StateLock
-
     sealed = read_encrypted(file, "backup")
     folder = configured(config_file).state_dir
     private_folder(folder)
@@ -111,7 +108,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
         if error.problem.code != "daemon-not-running":
             raise
     else:
-        path, meshes = Path(str(answer.get("archive"))), answer.get("meshes")
+        path = Path(str(answer.get("archive")))
         try:
             archive = path.read_bytes()
         except OSError as error:
@@ -120,15 +117,13 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
         finally:
             with suppress(OSError):
                 path.unlink()
-        yield archive, lambda: settings.ask("backup-written", {"meshes": meshes})
+        yield archive, lambda: settings.ask("backup-written", {"meshes": answer.get("meshes")})
         return
     yield from _archive_without_daemon(configured(config_file).state_dir)
 
 
 def _archive_without_daemon(folder: Path) -> Iterator[tuple[bytes, Callable[[], object]]]:
     """Like `state_archive`, for a state folder that no daemon uses."""
-    from smeg.edges.disk.store import Store
-
     if not (folder / "identity.key").exists():
         hint = "give the configuration file of smeg-node with --config, or run this as its user"
         raise LocalError("no-state", f"there is no state of smeg-node in {folder}", hint)
@@ -143,8 +138,6 @@ def _archive_without_daemon(folder: Path) -> Iterator[tuple[bytes, Callable[[], 
 
 def read_encrypted(file: Path, command: str) -> bytes:
     """The contents of an encrypted file that `smeg-cli COMMAND` has written. Raises `LocalError`."""
-    from smeg.edges.disk.sealed import check
-
     try:
         sealed = file.read_bytes()
     except OSError as error:
@@ -155,22 +148,20 @@ def read_encrypted(file: Path, command: str) -> bytes:
 
 
 def decrypted(sealed: bytes, passphrase_file: str | None) -> bytes:
-    from smeg.edges.disk.sealed import unseal
-
-    for left in reversed(range(_MAX_ATTEMPTS)):
+    """Decrypt a file. A passphrase that was mistyped at the prompt is asked for again. Raises `LocalError`."""
+    retries = _MAX_ATTEMPTS - 1 if passphrase_file is None else 0
+    for _ in range(retries):
         try:
             return unseal(sealed, read_passphrase(passphrase_file, confirm=False))
         except LocalError as error:
-            if error.problem.code != "wrong-passphrase" or passphrase_file is not None or not left:
+            if error.problem.code != "wrong-passphrase":
                 raise
             report("error", error.problem.message)
-    raise AssertionError("the last attempt returned or raised")
+    return unseal(sealed, read_passphrase(passphrase_file, confirm=False))
 
 
 def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
     """Read the passphrase from a file, or ask for it. It is never an argument, which every user could see."""
-    from smeg.documents.keys import Secret
-
     if passphrase_file is None:
         if not sys.stdin.isatty():
             raise click.UsageError("no passphrase: use --passphrase-file FILE, or - for standard input")

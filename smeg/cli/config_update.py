@@ -7,7 +7,13 @@ from collections.abc import Mapping
 from errno import EROFS
 from pathlib import Path
 
-from smeg.cli.configuring import default_config, read_text
+from smeg.cli.configuring import default_config
+from smeg.cli.files import read_text
+from smeg.config.configuration import parse
+from smeg.config.writing import with_keys
+from smeg.dns_labels import spelt
+from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.system.resolved import is_asked
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.folders import config_files
@@ -33,17 +39,13 @@ def update_config(values: Mapping[str, str]) -> bool:
 
     A file that would contain no settings is not created, for example if `/etc` is read-only.
     """
-    # Slow to import.
-    from smeg.config.configuration import parse
-    from smeg.config.writing import with_keys
-
     files = config_files(os.geteuid() == 0, os.environ)
     path = next(filter(os.path.exists, files), None)
     before = None if path is None else read_text(str(path))
     text = _HEAD + _name_resolution_setting() if before is None else before
     # If the file has a mistake, this raises an error, and the file stays unchanged.
-    present = parse(text, str(path or files[0]), default_config())
-    text = with_keys(text, {name: value for name, value in values.items() if getattr(present, name) != value})
+    current = parse(text, str(path or files[0]), default_config())
+    text = with_keys(text, {name: value for name, value in values.items() if getattr(current, name) != spelt(value)})
     hosts_file = parse(text, str(path or files[0]), default_config()).hosts_file
     # Minimal systems have no hosts file. Under systemd, smeg-node can only change a file that exists.
     if hosts_file and not os.path.exists(hosts_file):
@@ -53,9 +55,6 @@ def update_config(values: Mapping[str, str]) -> bool:
     if path is None:
         path = next(filter(can_write, files), files[0])
         if path != files[0]:
-            # Slow to import.
-            from smeg.edges.disk.keyfiles import private_folder
-
             # This folder is the state folder. smeg-node does not accept it if other users can read it.
             private_folder(path.parent)
     _replace(path, text)
@@ -64,15 +63,13 @@ def update_config(values: Mapping[str, str]) -> bool:
 
 def _name_resolution_setting() -> str:
     """The setting with which this machine can resolve the names of members; empty if there is none."""
-    # Slow to import.
-    from smeg.edges.system.resolved import is_asked
-
     if is_asked():
         return _DNS
     return _HOSTS if can_write(Path("/etc/hosts")) else ""
 
 
 def _replace(path: Path, text: str) -> None:
+    """Write a file atomically, and keep its mode. Raises `LocalError`."""
     new = path.with_name(f".{path.name}.new")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -81,5 +78,9 @@ def _replace(path: Path, text: str) -> None:
         new.chmod(mode)
         new.replace(path)
     except OSError as error:
-        hint = "change the file where this system gets it from" if error.errno == EROFS else "run this as root"
+        hint = (
+            "this file system is read-only: change the file at its source"
+            if error.errno == EROFS
+            else "run this as root"
+        )
         raise LocalError("config-unwritable", f"cannot write {path}: {error.strerror}", hint) from error

@@ -1,32 +1,31 @@
-"""`smeg-cli config`: creates a configuration file, or checks one. Neither needs a daemon."""
+"""`smeg-cli config`: creates or checks a configuration file. Other commands read that file with `configured`."""
 
 from __future__ import annotations
 
 import os
 import socket
-import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from smeg.cli.files import PUBLIC, new_file
+from smeg.cli.files import PUBLIC, new_file, read_text
 from smeg.cli.parameters import output_option
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings, default_socket
 from smeg.cli.tables import show_rows
-from smeg.decoding import decode
+from smeg.config.configuration import Config, defaults, parse
+from smeg.config.keys import KEYS
+from smeg.config.predecessor import is_predecessor_file, translate
+from smeg.config.remarks import remarks
+from smeg.config.writing import commented, value_text
 from smeg.dns_labels import readable
 from smeg.edges.serving.known_meshes import known_meshes
+from smeg.edges.system.hook_run import check_trusted
 from smeg.errors import LocalError
 from smeg.folders import config_files
-
-if TYPE_CHECKING:
-    from smeg.config.configuration import Config
-
-_MAX_BYTES = 1024 * 1024
 
 
 @click.group()
@@ -40,8 +39,6 @@ def config() -> None:
 @with_settings
 def init(settings: CliSettings, output: Path | None) -> None:
     """Print a configuration file that explains every setting."""
-    from smeg.config.writing import commented
-
     text = commented(default_config())
     if output is None:
         settings.show_text("configuration", text)
@@ -69,17 +66,18 @@ def check(settings: CliSettings, file: str | None) -> int:
     is translated: the command prints the new file and what became of each key, and exits with status 3.
     """
     name = file or str(default_config_file())
-    found = {"file": name, **checked(read_text(name), name, known_meshes(settings.socket or default_socket()))}
-    if found["predecessor"]:
-        settings.show(found, _show_translation)
+    result = {"file": name, **checked(read_text(name), name, known_meshes(settings.socket or default_socket()))}
+    if result["predecessor"]:
+        settings.show(result, _show_translation)
         return UNHEALTHY
-    found["notes"] += _permission_notes(Path(name)) if name != "-" else []
-    settings.show(found, lambda _: _show_valid(name, found["set"], found["notes"]))
+    if name != "-":
+        result["notes"] += _permission_notes(Path(name))
+    settings.show(result, lambda _: _show_valid(name, result["set"], result["notes"]))
     return 0
 
 
 def _permission_notes(file: Path) -> list[str]:
-    """The reason why smeg-node refuses to start with a file that contains commands to run, if there is one."""
+    """A note if the file has hooks, and smeg-node would refuse it because of its owner or mode."""
     try:
         check_startable(file)
     except LocalError as error:
@@ -90,9 +88,6 @@ def _permission_notes(file: Path) -> list[str]:
 def check_startable(file: Path | None = None) -> None:
     """Check that smeg-node can start with a configuration file, by default the usual one. Raises `LocalError`."""
     if configured(file).hooks.any:
-        # Slow to import, and few files have hooks.
-        from smeg.edges.system.hook_run import check_trusted
-
         check_trusted(file or default_config_file())
 
 
@@ -102,18 +97,14 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> di
 
     `meshes` are the names of this node's meshes by id, if they are known.
     """
-    from smeg.config.configuration import parse
-    from smeg.config.predecessor import is_predecessor_file, translate
-    from smeg.config.remarks import remarks
-
     try:
         changed = _changed_settings(parse(text, name, default_config()))
         return {"predecessor": False, "set": changed, "notes": remarks(text, name, meshes)}
     except LocalError:
         if not is_predecessor_file(text):
             raise
-    found = translate(text)
-    return {"predecessor": True, "keys": [asdict(row) for row in found.keys], "configuration": found.text}
+    translation = translate(text)
+    return {"predecessor": True, "keys": [asdict(row) for row in translation.keys], "configuration": translation.text}
 
 
 def default_config_file() -> Path:
@@ -128,44 +119,23 @@ def configured(file: Path | None) -> Config:
     path = file or default_config_file()
     if file is None and not os.path.exists(path):
         return default_config()
-    # Slow to import.
-    from smeg.config.configuration import parse
-
     return parse(read_text(str(path)), str(path), default_config())
 
 
 def default_config() -> Config:
     """The default configuration on this host."""
-    from smeg.config.configuration import defaults
-
     return defaults(socket.gethostname(), os.geteuid() == 0, os.environ)
-
-
-def read_text(file: str) -> str:
-    """The text of a file, or of standard input for `-`. Raises `LocalError` (`config-unreadable`)."""
-    try:
-        if file == "-":
-            return decode(sys.stdin.buffer.read(_MAX_BYTES))
-        with open(file, "rb") as opened:
-            return decode(opened.read(_MAX_BYTES))
-    except (OSError, ValueError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "not a file name"
-        hint = "name an existing file, or create one with `smeg-cli config init --output FILE`"
-        raise LocalError("config-unreadable", f"cannot read {file}: {reason}", hint) from None
 
 
 def _changed_settings(parsed: Config) -> dict[str, str]:
     """The settings that differ from the defaults."""
-    from smeg.config.keys import KEYS
-    from smeg.config.writing import value_text
-
     base = default_config()
     keys = [key for key in KEYS if getattr(parsed, key.field) != getattr(base, key.field)]
     changed = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}
-    return {
-        **changed,
-        **({"meshes": f"[{', '.join(map(value_text, map(readable, parsed.meshes)))}]"} if parsed.meshes else {}),
-    }
+    if parsed.meshes:
+        names = ", ".join(value_text(readable(mesh)) for mesh in parsed.meshes)
+        changed["meshes"] = f"[{names}]"
+    return changed
 
 
 def _show_valid(name: str, changed: Mapping[str, str], notes: Iterable[str]) -> None:

@@ -1,27 +1,37 @@
-"""`smeg-cli doctor`: checks this host, its configuration and its daemon, if one runs, for problems that affect
-meshes."""
+"""`smeg-cli doctor`: checks this host, its configuration and its daemon for problems that affect meshes.
+
+This file gathers the facts: from the host, from the daemon if one runs, and from members that test this host's ports.
+`smeg/answers/checkup.py` turns the facts into findings with advice.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
+from smeg.answers.checkup import Finding, State, findings
+from smeg.answers.findings import DaemonFacts, Facts, MeshTest
+from smeg.answers.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.cli.configuring import configured, default_config
 from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, Ask, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.tables import Row, clean, coloured, object_of, rows_of
+from smeg.config.configuration import Config
+from smeg.config.keys import DEFAULT_GOSSIP_PORT
+from smeg.edges.system.commands import find_program
+from smeg.edges.system.firewall_advice import active_firewalls
+from smeg.edges.system.host_facts import facts as host_facts
+from smeg.edges.wireguard.programs import chosen
+from smeg.edges.wireguard.speed import slow_version
 from smeg.errors import LocalError, Problem, SmegError
-
-if TYPE_CHECKING:
-    from smeg.answers.findings import DaemonFacts, Facts, MeshTest
-    from smeg.config.configuration import Config
 
 _MAX_MEMBER_PORTS = 16
 """The most WireGuard ports of other members for which the firewall is checked."""
@@ -39,9 +49,9 @@ def doctor(settings: CliSettings, config_file: Path | None) -> int:
     fix what is wrong. It changes nothing, and works without smeg-node. As root it can check more. The exit status is 3
     if something is wrong; warnings do not count.
     """
-    found = checkup(settings.ask, config_file)
-    settings.show(found, _show_checks)
-    return 0 if found["healthy"] else UNHEALTHY
+    result = checkup(settings.ask, config_file)
+    settings.show(result, _show_checks)
+    return 0 if result["healthy"] else UNHEALTHY
 
 
 def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
@@ -50,16 +60,12 @@ def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
     `code_port` is the TCP port of a short code, if there is one. No member is asked to test the ports, because there
     may be no other member yet.
     """
-    from smeg.answers.port_check import commands_to_open
-
     config, _ = _configuration(None)
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
 
 
 def active_firewall(commands: list[str]) -> tuple[str, str]:
     """The name of the firewall that these commands change, and how to make the changes permanent if they are not."""
-    from smeg.answers.port_check import HOW_TO_PERSIST
-
     firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
     programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
     names = list(dict.fromkeys(firewall_of.get(program, program) for program in programs))
@@ -68,39 +74,29 @@ def active_firewall(commands: list[str]) -> tuple[str, str]:
 
 def checkup(ask: Ask, config_file: Path | None) -> dict[str, Any]:
     """The results of all checks, and whether none of them found an error."""
-    # Slow to import.
-    from smeg.answers.checkup import Finding, State, findings
-
     config, errors = _configuration(config_file)
     found = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
     facts = _gather_facts(ask, config)
-    found += findings(_with_firewalls(replace(facts, tests=_run_tests(ask, facts.daemon)), config), config)
+    facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
+    found += findings(_with_firewalls(facts, config), config)
     healthy = not any(finding.state is State.WRONG for finding in found)
     checks = [{"check": f.topic, "state": f.state.value, "message": f.message, "hint": f.hint} for f in found]
     return {"healthy": healthy, "checks": checks}
 
 
 def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
-    from smeg.edges.system.commands import find_program as path_of
-    from smeg.edges.system.host_facts import facts
-    from smeg.edges.wireguard.programs import chosen
-    from smeg.edges.wireguard.speed import slow_version
-
-    daemon, error, names = _daemon(ask)
+    daemon, error, endpoint_hosts = _daemon_facts(ask)
     interfaces = [name for name, _ in daemon.tunnels] if daemon is not None else []
     return replace(
-        facts(config, daemon, error, names),
-        program=path_of(chosen(config.wireguard_program)),
+        host_facts(config, daemon, error, endpoint_hosts),
+        program=find_program(chosen(config.wireguard_program)),
         slow_program=slow_version(config.wireguard_program, interfaces),
         code_port=code_port,
     )
 
 
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
-    from smeg.answers.port_check import own_ports, ports_found_closed
-    from smeg.config.keys import DEFAULT_GOSSIP_PORT
-    from smeg.edges.system.firewall_advice import active_firewalls
-
+    """Add what the active firewalls do with the ports of this host and of other members."""
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
@@ -111,12 +107,8 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
 
-def _run_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...]:
+def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...]:
     """Have members of each mesh send packets to this host. Takes five seconds if one of them does not answer."""
-    # Slow to import.
-    from concurrent.futures import ThreadPoolExecutor
-
-    from smeg.answers.findings import MeshTest
 
     def test(tunnel: tuple[str, int]) -> MeshTest:
         try:
@@ -142,10 +134,8 @@ def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, st
         return default_config(), [(error.problem.message, error.problem.hint)]
 
 
-def _daemon(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
+def _daemon_facts(ask: Ask) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
     """The daemon's description of itself, or the reason why there is none; and the hosts in the members' endpoints."""
-    from smeg.answers.findings import DaemonFacts
-
     try:
         status = ask("status", {"mesh": None})
         meshes = rows_of(status, "meshes")

@@ -1,4 +1,7 @@
-"""`smeg-cli evict`: removes a member from a mesh, and can wait until the other members have applied it."""
+"""`smeg-cli evict`: removes a member from a mesh, and can wait until the other members have applied the eviction.
+
+The daemon signs the eviction in `smeg/local/evicting.py`, and gossip spreads it.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,8 @@ from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.polling import poll_until
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.settings import CliSettings
-from smeg.cli.tables import ID_SHOWN, names_of, rows_of
+from smeg.cli.settings import CliSettings, only_set
+from smeg.cli.tables import names_of, rows_of, short_id
 
 APPLY_TIMEOUT = 30.0
 """seconds."""
@@ -27,14 +30,14 @@ _NOT_APPLIED = {
 @click.command()
 @mesh_argument
 @click.argument("node", type=NODE)
-@click.option("--reason", default="", help="Why; every member can read it.")
+@click.option("--reason", default="", help="The reason for the eviction, which every member can read.")
 @click.option(
-    "--with-guests", is_flag=True, help="Also remove the members that NODE admitted, that those admitted, and so on."
+    "--with-guests", is_flag=True, help="Also evict the members that NODE admitted, directly or through others."
 )
 @click.option(
     "--wait",
     is_flag=True,
-    help=f"Wait until all living members have applied it, for at most --timeout (default: {APPLY_TIMEOUT:g}s).",
+    help=f"Wait until all members that are alive have applied it, for at most --timeout (default: {APPLY_TIMEOUT:g}s).",
 )
 @yes_option
 @with_settings
@@ -46,19 +49,18 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     name, NAME.PEER or its address.
     """
     warn_of_losses(settings, mesh, node, yes)
-    option = {"with_guests": True} if with_guests else {}
-    began = time.monotonic()
-    result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **option})
+    start = time.monotonic()
+    result = settings.ask("evict", {"mesh": mesh, "node": node, "reason": reason, **only_set(with_guests=with_guests)})
     if wait:
-        result = {**result, **_await_applied(settings, mesh, result.get("tunnels") or (), began)}
+        result = {**result, **_await_applied(settings, mesh, result.get("tunnels") or (), start)}
     settings.show(result, lambda _: _show_eviction(mesh, node, result))
     return UNHEALTHY if result.get("waiting") else 0
 
 
-def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], began: float) -> dict[str, Any]:
+def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> dict[str, Any]:
     """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
-    with the seconds since `began`."""
-    deadline = began + settings.timeout_or(APPLY_TIMEOUT)
+    with the seconds since `start`."""
+    deadline = start + settings.timeout_or(APPLY_TIMEOUT)
     answer: dict[str, Any] = {}
     for tunnel in tunnels:
         for _ in poll_until(deadline):
@@ -67,7 +69,7 @@ def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], beg
                 break
         if answer.get("waiting"):
             break
-    return {**answer, "seconds": round(time.monotonic() - began, 2)}
+    return {**answer, "seconds": round(time.monotonic() - start, 2)}
 
 
 def _show_eviction(mesh: str, node: str, result: Mapping[str, Any]) -> None:
@@ -83,5 +85,5 @@ def _show_eviction(mesh: str, node: str, result: Mapping[str, Any]) -> None:
         if names := names_of(row for row in admitted if row.get("stays") is stays):
             report("guests", f"{explanation}: {names}")
     if any(row.get("stays") is True for row in admitted):
-        gone = str(result.get("node"))[:ID_SHOWN]
-        report("hint", f"`smeg-cli evict {mesh} {gone} --with-guests` removes them too")
+        evicted = short_id(result, "node")
+        report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")

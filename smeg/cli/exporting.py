@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from ipaddress import IPv4Network, ip_network
 from pathlib import Path
@@ -18,12 +18,15 @@ import click
 
 from smeg.cli.configuring import configured
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import FILE, address, duration, mesh_argument, output_option
+from smeg.cli.network_parameters import address
+from smeg.cli.parameters import FILE, duration, mesh_argument, output_option
 from smeg.cli.program import Ask, report, show_done, with_settings
-from smeg.cli.qr import qr_code
-from smeg.cli.settings import CliSettings
+from smeg.cli.qr import print_qr_code
+from smeg.cli.settings import CliSettings, only_set
 from smeg.device.wg_quick import static_client, wg_quick
 from smeg.dns_labels import spelt
+from smeg.documents.keys import new_secret, wireguard_text, x25519_public
+from smeg.edges.disk.keyfiles import read_secret
 from smeg.errors import LocalError, RemoteError
 
 
@@ -68,7 +71,7 @@ def export(
     --static NAME adds such a device to MESH. It connects to this node, which relays its traffic, and all members can
     reach it. Its private key is in the printed file and nowhere else.
 
-    Without --static, the configuration is that of this node as it is now. Before you use it with the private key on
+    Without --static, the file has the current configuration of this node. Before you use it with the private key on
     another machine, stop smeg-node here.
     """
     if static is not None:
@@ -99,9 +102,8 @@ def _export_static(
 ) -> None:
     if output is None and not qr and settings.machine_format is None and sys.stdout.isatty():
         raise click.UsageError("private keys are not printed on a terminal: add --output FILE or --qr, or use a pipe")
-    draw = qr_code() if qr else None
     with new_file(output, PRIVATE) if output is not None else nullcontext() as write:
-        client, text = add_static_client(settings.ask, mesh, name, expires, dns, _zone() if dns else "")
+        client, text = add_static_client(settings.ask, mesh, name, expires, dns)
         if write is not None:
             write(text)
     if write is not None:
@@ -110,43 +112,42 @@ def _export_static(
         )
     elif settings.machine_format is not None:
         settings.write({**client, "configuration": text})
-    elif draw is None:
+    elif not qr:
         click.echo(text, nl=False)
-    if draw is not None and settings.machine_format is None:
-        draw(text)
+    if qr and settings.machine_format is None:
+        print_qr_code(text)
         report("hint", "the code contains the private key: anyone who scans it can connect as this device")
 
 
-def _zone() -> str:
-    """The zone of the names on this host. Another user may not be able to read the configuration."""
+def _dns_zone() -> str:
+    """The DNS zone in the configuration, or the default if this user cannot read that."""
     with suppress(LocalError):
         return configured(None).dns_zone
     return "smeg"
 
 
 def add_static_client(
-    ask: Ask, mesh: str, name: str, expires: int | None, dns: Iterable[str] = (), zone: str = "smeg"
+    ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]
 ) -> tuple[dict[str, Any], str]:
     """Add a static client. Returns its name, address and expiry, and its configuration file. This file has the only
     copy of the private key."""
-    # Slow to import.
-    from smeg.documents.keys import new_secret, wireguard_text, x25519_public
-
     key = new_secret(os.urandom)
     # The daemon gets only the public key.
-    asked = {"mesh": mesh, "name": spelt(name), "wireguard": wireguard_text(x25519_public(key))}
+    arguments = {"mesh": mesh, "name": spelt(name), "wireguard": wireguard_text(x25519_public(key))}
     plan = ask("plan", {"mesh": mesh})
-    added = ask("add-static", {**asked, **({"expires": expires} if expires is not None else {})})
+    added = ask("add-static", {**arguments, **only_set(expires=expires)})
     shared = _shared_networks(ask, plan, added.get("endpoints") or []) if plan.get("ipv4") else []
     plan = {**plan, "routes": [*(plan.get("routes") or []), *shared]}
     client = {field: added.get(field) for field in ("name", "address", "expires")}
-    return client, static_client(added, plan, wireguard_text(key.reveal()), dns, zone)
+    return client, static_client(added, plan, wireguard_text(key.reveal()), dns, _dns_zone() if dns else "")
 
 
 def _shared_networks(ask: Ask, plan: Mapping[str, Any], endpoints: Iterable[str]) -> list[str]:
-    """The IPv4 networks outside the mesh's own by which a static client reaches what members share: the ranges from
-    `--as`, and networks without a range. One that contains an endpoint of the peer is left out, or the tunnel would
-    lead through itself."""
+    """The shared IPv4 networks for which a static client needs routes: each by its range from `--as`, if it has one.
+
+    Networks that overlap the mesh's own are left out. So are networks that contain one of this node's `endpoints`,
+    because the tunnel would be routed through itself.
+    """
     rows = [row for row in ask("shares", {})["shares"] if row["mesh"] == plan["mesh"]["name"]]
     networks = {ip_network(row["range"] or row["network"]) for row in rows}
     excluded = [IPv4Network(plan["ipv4"])]
@@ -169,10 +170,6 @@ def delete_static(settings: CliSettings, mesh: str, name: str) -> None:
 
 def private_key(plan: Mapping[str, Any], config_file: Path | None) -> str:
     """The private key for an interface from `plan`, in base64. Raises `LocalError`."""
-    # Slow to import.
-    from smeg.documents.keys import wireguard_text, x25519_public
-    from smeg.edges.disk.keyfiles import read_secret
-
     mesh = str((plan.get("mesh") or {}).get("id", ""))
     if not mesh.isalnum():
         raise RemoteError(

@@ -1,21 +1,26 @@
-"""Creates new files. Existing files are never overwritten, and symbolic links are never followed."""
+"""Creates and reads the files that the user names in a command."""
 
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from smeg.decoding import decode
 from smeg.errors import LocalError
 
-PRIVATE, PUBLIC = 0o600, 0o644
+PRIVATE = 0o600
+PUBLIC = 0o644
+_MAX_BYTES = 1024 * 1024
 
 
 @contextmanager
 def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
-    """Create a file with this mode. Yields a function that writes into it. If the block raises an exception, the file
-    is removed.
+    """Create a file with this mode. An existing file is never overwritten, and a symbolic link is never followed.
+
+    Yields a function that writes into it. If the block raises an exception, the file is removed.
 
     A private file belongs to the user who has called `sudo`, if there is one, because it is meant to be copied
     elsewhere.
@@ -49,3 +54,16 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
         raise
     finally:
         os.close(descriptor)
+
+
+def read_text(file: str) -> str:
+    """The text of a file, or of standard input for `-`. Raises `LocalError` (`config-unreadable`)."""
+    try:
+        if file == "-":
+            return decode(sys.stdin.buffer.read(_MAX_BYTES))
+        with open(file, "rb") as opened:
+            return decode(opened.read(_MAX_BYTES))
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "not a file name"
+        hint = "name an existing file, or create one with `smeg-cli config init --output FILE`"
+        raise LocalError("config-unreadable", f"cannot read {file}: {reason}", hint) from None

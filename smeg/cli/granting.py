@@ -7,9 +7,10 @@ from typing import Any
 
 import click
 
-from smeg.cli.parameters import NODE, mesh_argument, prefix, tag
+from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.parameters import NODE, mesh_argument
 from smeg.cli.program import Ask, report, with_settings
-from smeg.cli.settings import CliSettings
+from smeg.cli.settings import CliSettings, only_set
 from smeg.errors import LocalError
 
 
@@ -19,7 +20,7 @@ from smeg.errors import LocalError
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
               help="A route that NODE may advertise; can be repeated.")  # fmt: skip
 @click.option("--exit", "exit_", is_flag=True, help="Let NODE be an exit to the internet.")
-@click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can only be a client.")
+@click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
 @with_settings
 def grant(
@@ -31,15 +32,15 @@ def grant(
     role: str | None,
     tags: tuple[str, ...],
 ) -> None:
-    """Give a member more rights, such as to be an exit.
+    """Give a member tags or more rights, such as being an exit.
 
-    This needs an admin. NODE keeps its address and its tunnels. If it is off, the change applies when it is back. Tags
-    apply at once.
+    Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, the change applies when it is
+    back. Tags apply at once.
     """
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
     arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role}
-    _change(settings, {**arguments, **({"tags": list(tags)} if tags else {})})
+    settings.show(settings.ask("grant", {**arguments, **only_set(tags=tags)}), _show_rights)
 
 
 @click.command()
@@ -54,12 +55,12 @@ def revoke(
 ) -> None:
     """Take back what `grant` or `invite` allowed a member.
 
-    A node can ignore this, except for tags. If you do not trust its owner, use `smeg-cli evict`.
+    Except for tags, this relies on NODE to comply. If you do not trust its owner, use `smeg-cli evict`.
     """
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to take back: --prefix, --exit or --tag")
     arguments = {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True}
-    _change(settings, {**arguments, **({"tags": list(tags)} if tags else {})})
+    settings.show(settings.ask("grant", {**arguments, **only_set(tags=tags)}), _show_rights)
 
 
 def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
@@ -69,10 +70,6 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
     except LocalError:
         return False
     return True
-
-
-def _change(settings: CliSettings, arguments: Mapping[str, Any]) -> None:
-    settings.show(settings.ask("grant", arguments), _show_rights)
 
 
 def _show_rights(result: Mapping[str, Any]) -> None:

@@ -7,27 +7,25 @@ import subprocess
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 
+from smeg.answers.graph import Graph, graph_of
+from smeg.answers.graph_text import dot, mermaid
 from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import Ask, report, with_settings
 from smeg.cli.settings import MACHINES, CliSettings
 from smeg.cli.tables import rows_of
 from smeg.errors import LocalError
 
-if TYPE_CHECKING:
-    from smeg.answers.graph import Graph
-
 TEXTS = ("dot", "mermaid")
 PICTURES = ("svg", "png")
 _GRAPHVIZ_TIMEOUT = 300.0
+"""seconds."""
 _RADIAL_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
 """The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
 MAX_LAYERED_NODES = 60
-"""The most nodes for a layout in layers, which would become a long strip with more. Larger graphs have the members
-around their mesh."""
+"""The most nodes that are drawn in layers. More would form a long strip, so they get `_RADIAL_LAYOUT`."""
 
 
 @click.command("get-graph")
@@ -37,10 +35,10 @@ around their mesh."""
 def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 
-    Without --format, the ending of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
+    Without --format, the extension of FILE decides: .svg, .png, .dot or .mmd. The default is dot. SVG and PNG need
     Graphviz. JSON and YAML list the nodes and edges.
     """
-    kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _kind_of(output)
+    kind = settings.format if settings.format in (*TEXTS, *PICTURES) else _format_of(output)
     graph = fetch_graph(settings.ask, meshes)
     if settings.machine_format is not None:
         settings.write(graph_fields(graph))
@@ -56,16 +54,17 @@ def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | Non
     report("done", f"wrote {len(graph.nodes)} nodes and {len(graph.edges)} edges to {output}")
 
 
-def _kind_of(output: Path | None) -> str:
+def _format_of(output: Path | None) -> str:
     suffix = output.suffix.removeprefix(".").lower() if output is not None else ""
-    return {"mmd": "mermaid", "gv": "dot"}.get(suffix, suffix if suffix in (*TEXTS, *PICTURES) else "dot")
+    if suffix == "mmd":
+        return "mermaid"
+    return suffix if suffix in (*TEXTS, *PICTURES) else "dot"
 
 
 def fetch_graph(ask: Ask, meshes: Sequence[str]) -> Graph:
     """The graph of some meshes, or of all. Raises `SmegError`."""
-    from smeg.answers.graph import graph_of
-
-    members, references = {}, []
+    members = {}
+    references = []
     known = rows_of(ask("list-meshes", {}), "meshes")
     for name in meshes or [str(mesh.get("id", "")) for mesh in known]:
         answer = ask("members", {"mesh": name})
@@ -92,9 +91,6 @@ def graph_fields(graph: Graph) -> dict[str, object]:
 
 def render(graph: Graph, kind: str) -> bytes:
     """The graph in one of `TEXTS` or `PICTURES`. Raises `LocalError`."""
-    # Slow to import.
-    from smeg.answers.graph_text import dot, mermaid
-
     text = mermaid(graph) if kind == "mermaid" else dot(graph)
     return text.encode() if kind in TEXTS else draw(text, kind, len(graph.nodes))
 

@@ -13,26 +13,30 @@ import orjson
 from smeg.cli.files import PRIVATE, new_file
 from smeg.cli.parameters import MESH, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.settings import CliSettings
+from smeg.cli.settings import CliSettings, only_set
 from smeg.cli.tables import ID_SHOWN, Cell, local_time, show_rows
+from smeg.documents.keys import from_base64
+from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
+from smeg.membership.history import history_as_json
+from smeg.membership.ledger import Ledger
 
 KIND = "history"
-"""The type of document that the file names."""
+"""The value of the field `smegmesh` in an exported file."""
 
 
 @click.command()
 @click.argument("mesh", type=MESH, required=False)
 @click.option("--export", "target", type=click.Path(path_type=Path), metavar="FILE",
-              help="Also save the signed documents behind it.")  # fmt: skip
+              help="Also save the signed documents of the history in FILE.")  # fmt: skip
 @click.option("--verify", "source", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
-              help="Read and check such a file instead; this needs no smeg-node.")  # fmt: skip
+              help="Verify and show a file from --export; this works without smeg-node.")  # fmt: skip
 @with_settings
 def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
-    """List who was admitted, changed, evicted or made admin.
+    """List who was admitted, changed, evicted or made an admin.
 
     Each line says when it happened, and who signed it. For each node, only the latest entry of each kind is kept.
-    The exit status is 3 if an entry is missing that an admin has listed, or a signature in FILE is wrong.
+    The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is wrong.
     """
     if source is not None:
         if target is not None:
@@ -40,7 +44,7 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
         result = verify_history(source, mesh)
     else:
         mesh = only_mesh(settings) if mesh is None else mesh
-        result = settings.ask("history", {"mesh": mesh, **({"documents": True} if target is not None else {})})
+        result = settings.ask("history", {"mesh": mesh, **only_set(documents=target is not None)})
     documents = result.pop("documents", None)
     if target is not None:
         with new_file(target, PRIVATE) as write:
@@ -52,17 +56,12 @@ def history(settings: CliSettings, mesh: str | None, target: Path | None, source
 
 def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
     """The history in a file. All signatures are verified up to the root key of the mesh. Raises `LocalError`."""
-    # Slow to import.
-    from smeg.documents.keys import from_base64
-    from smeg.documents.verifier import Verifier
-    from smeg.membership.history import history_as_json
-    from smeg.membership.ledger import Ledger
-
     try:
         content = orjson.loads(source.read_bytes())
         if content["smegmesh"] != KIND:
             raise ValueError
-        mesh_id, documents = str(content["mesh"]), [from_base64(text) for text in content["documents"]]
+        mesh_id = str(content["mesh"])
+        documents = [from_base64(text) for text in content["documents"]]
     except (ValueError, LookupError, TypeError):
         hint = "give one from `smeg-cli history --export FILE`"
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
@@ -70,6 +69,7 @@ def verify_history(source: Path, mesh: str | None) -> dict[str, Any]:
         raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
     ledger = Ledger(mesh_id, Verifier())
     wall = int(time.time())
+    # A document waits if it came before the certificate of its signer, so those get a second pass.
     waiting = ledger.take(documents, wall).waiting
     invalid = len(ledger.take(waiting, wall).waiting) + sum(ledger.intake.refused.values())
     return {**history_as_json(ledger), "invalid": invalid}

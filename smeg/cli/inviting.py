@@ -1,25 +1,31 @@
-"""`smeg-cli invite`, `list-tokens` and `cancel-token`: manages the tokens and short codes with which nodes join."""
+"""`smeg-cli invite`, `list-tokens` and `cancel-token`: manage the tokens and short codes with which nodes join.
+
+The daemon signs a token. A short code stands for a token that this machine hands out once, to whoever knows the code
+(`smeg/edges/serving/code_client.py`). `joining.py` has the other machine's part.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
 from smeg.cli.files import PRIVATE, new_file
-from smeg.cli.parameters import Whole, duration, mesh_argument, one_of, output_option, prefix, tag
+from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.parameters import Whole, duration, mesh_argument, one_of, output_option
 from smeg.cli.program import Ask, report, show_done, with_settings
-from smeg.cli.qr import qr_code
-from smeg.cli.settings import CliSettings, default_socket
+from smeg.cli.qr import print_qr_code
+from smeg.cli.settings import CliSettings, default_socket, only_set
 from smeg.cli.tables import Cell, local_time, rows_of, show_rows
+from smeg.documents.endpoints import is_private, parse_endpoint
+from smeg.edges.serving.code_client import offer_token, open_at_router
+from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
+from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
 from smeg.requests import TOKEN_HOURS
-
-if TYPE_CHECKING:
-    from smeg.local.codes import Code
 
 CODE_SECONDS = 600
 """seconds for which a code is valid."""
@@ -44,7 +50,7 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
     help="How long the token works, such as 10m or 7d.",
 )
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
-              help="With client, the new node can only be a client.")  # fmt: skip
+              help="With client, the new node can never become a peer.")  # fmt: skip
 @click.option(
     "--prefix", "prefixes", type=prefix, multiple=True, help="A route that the new node may advertise; can be repeated."
 )
@@ -70,7 +76,7 @@ def invite(
     On the other machine, run `smeg-cli up CODE` or `smeg-cli up FILE`. Anyone with the token can join, so keep it
     secret.
     """
-    rights = {"role": role, "prefixes": list(prefixes), "exit": exit_, **({"tags": list(tags)} if tags else {})}
+    rights = {"role": role, "prefixes": list(prefixes), "exit": exit_, **only_set(tags=tags)}
     if as_code:
         sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
         if any(source is not ParameterSource.DEFAULT for source in sources):
@@ -81,16 +87,16 @@ def invite(
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
     arguments = {"mesh": mesh, "uses": uses, "expires": expires, **rights}
     if output is None:
-        token = _new_token(settings.ask, arguments)
+        token = new_token(settings.ask, arguments)
         settings.show({"token": token}, lambda _: click.echo(token))
         return
     with new_file(output, PRIVATE) as write:
-        write(f"{_new_token(settings.ask, arguments)}\n")
+        write(f"{new_token(settings.ask, arguments)}\n")
     message = f"the token is in {output}; delete the file after use"
     show_done(settings, {"file": str(output)}, message)
 
 
-def _new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
+def new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
     match ask("invite", arguments):
         case {"token": str(token)} if token.isascii() and token.isprintable():
             return token
@@ -98,12 +104,11 @@ def _new_token(ask: Ask, arguments: Mapping[str, Any]) -> str:
 
 
 def _show_code(settings: CliSettings, mesh: str, rights: Mapping[str, Any], qr: bool) -> None:
-    draw = qr_code() if qr else None
     code = new_code(settings.ask, mesh, rights, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS}, lambda _: click.echo(str(code)))
     if settings.machine_format is None:
-        if draw is not None:
-            draw(str(code))
+        if qr:
+            print_qr_code(str(code))
         report("next", f"on the other machine: smeg-cli up {code}")
         report("hint", "the code works once, for ten minutes, while this machine is running")
         if note := private_address_note(settings.ask, code):
@@ -111,15 +116,12 @@ def _show_code(settings: CliSettings, mesh: str, rights: Mapping[str, Any], qr: 
 
 
 def new_code(ask: Ask, mesh: str, rights: Mapping[str, Any], control: Path | None = None) -> Code:
-    """Create a code with which one node can join a mesh. `rights` are the same as in a request to invite. `control` is
-    the control socket of smeg-node: everybody who may use it can create codes at the same time. Raises `LocalError`."""
-    # Slow to import.
-    from smeg.documents.endpoints import is_private, parse_endpoint
-    from smeg.edges.serving.code_client import offer_token, open_at_router
-    from smeg.edges.serving.control_group import group_of
-    from smeg.local.codes import Code, easiest_endpoint, lan_endpoint
+    """Create a code with which one node can join a mesh. Raises `LocalError`.
 
-    token = _new_token(ask, {"mesh": mesh, "uses": 1, "expires": _CODE_TOKEN_SECONDS, **rights})
+    `rights` are those of a request to invite. `control` is the control socket of smeg-node: the members of its group
+    can offer codes on the same port at the same time.
+    """
+    token = new_token(ask, {"mesh": mesh, "uses": 1, "expires": _CODE_TOKEN_SECONDS, **rights})
     rows = rows_of(ask("members", {"mesh": mesh}), "members")
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
@@ -136,8 +138,7 @@ def new_code(ask: Ask, mesh: str, rights: Mapping[str, Any], control: Path | Non
 
 
 def _uses_port_mapping(ask: Ask) -> bool:
-    """Whether smeg-node may ask the router for ports, by its configuration. Only then does it have an actor for
-    that."""
+    """Whether the configuration lets smeg-node ask the router for ports. The actor `port-mapping` exists only then."""
     return any(each.get("name") == "port-mapping" for each in rows_of(ask("status", {}), "actors"))
 
 
@@ -148,9 +149,6 @@ def may_belong_to_code(token: Mapping[str, Any]) -> bool:
 
 def private_address_note(ask: Ask, code: Code) -> str:
     """If the address in a code is private: how a machine in another network can use the code. Otherwise empty."""
-    # Slow to import.
-    from smeg.documents.endpoints import is_private
-
     host, port = code.endpoint.host, code.endpoint.port
     if not is_private(host):
         return ""

@@ -14,20 +14,20 @@ import termios
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
-from smeg.cli import views
+from smeg.cli.meshes import show_membership
 from smeg.cli.program import Ask, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.clock import APART, difference, how_to_set
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
+from smeg.documents.tokens import read_token
+from smeg.edges.serving.code_client import fetch_token
 from smeg.errors import LocalError
-
-if TYPE_CHECKING:
-    from smeg.local.codes import Code
+from smeg.local.codes import Code, is_code, parse_code
 
 JOIN_TIMEOUT = 60.0
 """seconds. The daemon gives up earlier, and reports the reason."""
@@ -40,33 +40,32 @@ NEXT_LINE_TIMEOUT = 2.0
 LEFTOVER_TIMEOUT = 0.1
 """seconds without input after which the pasted text is complete."""
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
-_CONTROL_D, _CONTROL_U = b"\x04", b"\x15"
-"""Control-D ends the input, and Control-U deletes it."""
+_CONTROL_D = b"\x04"
+"""ends the input."""
+_CONTROL_U = b"\x15"
+"""deletes the input."""
+_LOCAL_MODES = 3
+"""The index of `lflag` in the attributes of a terminal."""
 
 
 @click.command("join-mesh")
 @click.argument("file", required=False)
 @with_settings
 def join_mesh(settings: CliSettings, file: str | None) -> None:
-    """Join a mesh with the token in FILE.
+    """Join a mesh with a short code, or the token in FILE.
 
-    With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. Instead of FILE
-    you can also give a short code from `smeg-cli invite --code`.
+    With - the token is read from standard input. Without FILE, paste it at the prompt; it is not shown. A short code
+    from `smeg-cli invite --code` takes the place of FILE.
     """
     request = join_arguments(settings.ask, read_invitation(file))
-    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), views.made_mesh)
+    settings.show(settings.ask("join-mesh", request, JOIN_TIMEOUT), show_membership)
     report_clock(str(request["token"]))
 
 
 def read_invitation(source: str | None) -> str | Code:
-    """The short code `source`, or else the token that `_read_token` finds there. Raises the same errors as
-    `_read_token`."""
-    if source is not None and ("@" in source or not os.path.exists(source)):
-        # Slow to import.
-        from smeg.local.codes import is_code, parse_code
-
-        if is_code(source):
-            return parse_code(source)
+    """Parse `source` if it is a short code. Otherwise read a token from it, as `_read_token` describes."""
+    if source is not None and is_code(source) and ("@" in source or not os.path.exists(source)):
+        return parse_code(source)
     return _read_token(source)
 
 
@@ -74,9 +73,6 @@ def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
     """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
     if isinstance(invitation, str):
         return {"token": invitation}
-    # Slow to import.
-    from smeg.edges.serving.code_client import fetch_token
-
     # A code works only once, so check first that the daemon runs.
     ask("status", {})
     token, endpoint = fetch_token(invitation)
@@ -84,7 +80,7 @@ def join_arguments(ask: Ask, invitation: str | Code) -> dict[str, str]:
 
 
 def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
-    """Whether one of these members created a code."""
+    """Whether one of these members has the address that is in a code."""
     hosts = {endpoint.host for endpoint in code.dial_endpoints}
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
@@ -92,15 +88,13 @@ def invited_by(code: Code, members: Iterable[Mapping[str, Any]]) -> bool:
 
 
 def report_clock(token: str) -> None:
-    """Warn if this host's clock shows a time at which the token, which it has just used, was not valid."""
-    # Slow to import.
-    from smeg.documents.tokens import read_token
-
+    """Warn if this host's clock is wrong: by that clock, the token that has just worked is not valid."""
     try:
-        invite, wall = read_token(token).invite, int(time.time())
+        invite = read_token(token).invite
     except LocalError:
         # The daemon has accepted the token. It does not matter if this program cannot read it.
         return
+    wall = int(time.time())
     if not invite.serial - APART <= wall <= invite.deadline + APART:
         ahead = wall - invite.serial
         report("note", f"this host's clock is about {difference(ahead)}")
@@ -156,7 +150,7 @@ def _silent_terminal() -> Iterator[int]:
         saved = termios.tcgetattr(terminal)
         silent = termios.tcgetattr(terminal)
         # In line mode, a terminal would cut a long token after 4095 characters.
-        silent[3] &= ~(termios.ECHO | termios.ICANON)
+        silent[_LOCAL_MODES] &= ~(termios.ECHO | termios.ICANON)
         termios.tcsetattr(terminal, termios.TCSADRAIN, silent)
         try:
             yield terminal
@@ -192,7 +186,7 @@ def _is_complete(data: bytes) -> bool:
 
 
 def _read_file(source: str) -> bytes:
-    if _LOOKS_LIKE_TOKEN.fullmatch(source) and not _exists(source):
+    if _LOOKS_LIKE_TOKEN.fullmatch(source) and not os.path.lexists(source):
         raise click.UsageError(
             "every user of this machine can see the arguments of a command: put the token into a file, or give - and"
             " send it to standard input. If someone may have seen this token, ask for a new one"
@@ -210,10 +204,3 @@ def _read_file(source: str) -> bytes:
         raise LocalError(
             "token-unreadable", message, "give the file that contains it, or - for standard input"
         ) from None
-
-
-def _exists(source: str) -> bool:
-    try:
-        return os.path.lexists(source)
-    except ValueError:
-        return False

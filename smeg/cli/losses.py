@@ -20,13 +20,15 @@ PAUSE = 5.0
 """seconds in which the user can stop the command."""
 
 yes_option: Callable[[_F], _F] = click.option(
-    "--yes", is_flag=True, help="Do not wait, even if the mesh loses its last admin or its root key."
+    "--yes", is_flag=True, help="Do not pause, even if the mesh would lose its last admin or its root key."
 )
 
 
 def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
-    """The losses of a mesh if `node` goes, or this node if that is None: its last admin, or its root key.
-    Empty if the daemon is too old to know."""
+    """What a mesh would lose without `node`: its last admin, or its root key. None stands for this node.
+
+    The list is empty if the daemon is too old to know.
+    """
     try:
         return rows_of(ask("parting", {"mesh": mesh, "node": node}), "losses")
     except LocalError as error:
@@ -38,8 +40,9 @@ def losses_of(ask: Ask, mesh: str, node: str | None) -> list[dict[str, Any]]:
 def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool) -> None:
     """Report what the mesh would lose without `node`, or without this node if that is None.
 
-    At a terminal, the user then has `PAUSE` seconds to stop the command. There is no question to answer, because
-    scripts from before this warning existed would not answer it."""
+    At a terminal, the user then has `PAUSE` seconds to stop the command. The user is not asked to confirm, because
+    scripts that were written for earlier releases would not answer.
+    """
     losses = losses_of(settings.ask, mesh, node)
     for loss in losses:
         report("warning", str(loss.get("message")))

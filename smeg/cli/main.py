@@ -1,217 +1,142 @@
-"""`smeg-cli`: its commands. Most of them send one command to the daemon and show the result.
+"""`smeg-cli`: the table of all commands. Only the module of the command that is run is loaded.
 
-The names of meshes and nodes are sent as they were typed, and the daemon resolves them. Tokens are never in the
-arguments of a command. No module that is slow to import is loaded here, so that a command answers immediately.
+A command is a function with click's decorators. Most send one request with `CliSettings.ask`, and print the result with
+`CliSettings.show`. The names of meshes and nodes are sent as they were typed, and the daemon resolves them.
+`program.py` turns every error into a message and an exit status.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, ClassVar
+from importlib import import_module
+from typing import ClassVar, NamedTuple
 
 import click
+from click.shell_completion import CompletionItem
 
 from smeg import __version__
-from smeg.cli import names, sharing, views
-from smeg.cli.admins import admin, root
-from smeg.cli.backups import backup, restore
-from smeg.cli.configuring import config
-from smeg.cli.connectivity import converge, ping
-from smeg.cli.doctor import doctor
-from smeg.cli.evicting import evict
-from smeg.cli.exits import exit_, warn_of_block
-from smeg.cli.exporting import delete_static, export
-from smeg.cli.granting import grant, revoke
-from smeg.cli.graphs import get_graph
-from smeg.cli.history import history
-from smeg.cli.inviting import cancel_token, invite, list_tokens
-from smeg.cli.joining import join_mesh
-from smeg.cli.losses import warn_of_losses, yes_option
-from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument, one_of
-from smeg.cli.program import UNHEALTHY, Program, report, shared_options, with_settings
-from smeg.cli.queries import query_mesh
-from smeg.cli.rekeying import rotate_key
-from smeg.cli.rules import rules, show_allowed
-from smeg.cli.service import service
-from smeg.cli.settings import CliSettings
-from smeg.cli.shells import completion, manual
-from smeg.cli.up import up
-from smeg.cli.watching import watch
-from smeg.errors import LocalError
+from smeg.cli.program import Program, shared_options
+from smeg.moved import departed
+
+__getattr__ = departed(__name__)
+
+
+class Listed(NamedTuple):
+    """A command as `--help` lists it."""
+
+    name: str
+    module: str
+    """The module in this folder that has the command."""
+    summary: str
+    """The first sentence of the command's help. It is repeated here so that `--help` loads no command."""
+
+
+COMMANDS = {
+    "Get started": (
+        Listed("up", "up", "Start smeg-node, create or join a mesh, and test it."),
+        Listed("invite", "inviting", "Create a token or short code for another node to join."),
+        Listed("service", "service", "Start, restart or stop smeg-node as a system service."),
+    ),
+    "Meshes": (
+        Listed("new-mesh", "new_mesh", "Create a mesh with this node as its first member."),
+        Listed("join-mesh", "joining", "Join a mesh with a short code, or the token in FILE."),
+        Listed("leave-mesh", "meshes", "Leave MESH and remove its interface from this node."),
+        Listed("list-meshes", "meshes", "List the meshes that this node is in."),
+        Listed("members", "members", "List the members of MESH and their state."),
+        Listed("evict", "evicting", "Remove NODE from MESH permanently, on all members."),
+        Listed("rotate-key", "rekeying", "Replace this node's WireGuard key in MESH."),
+    ),
+    "Networks": (
+        Listed("share", "sharing", "Let all members reach NETWORK through this machine, such as 192.168.1.0/24."),
+        Listed("unshare", "sharing", "Stop sharing NETWORK."),
+        Listed("shares", "sharing", "List the networks that members share."),
+        Listed("ipv4", "ipv4", "Give all members IPv4 addresses, for programs that know only IPv4."),
+        Listed("exit", "exits", "Reach the internet through another member, or be an exit for others."),
+    ),
+    "Watch": (
+        Listed("status", "status", "Show whether smeg-node and its meshes are healthy."),
+        Listed("watch", "watching", "Show events as they happen, until you press Ctrl-C."),
+        Listed("get-graph", "graphs", "Draw the meshes, their members, routes and services."),
+        Listed("query-mesh", "queries", "Query the members with a JMESPath expression."),
+        Listed("metrics", "status", "Print the metrics of smeg-node in the format of Prometheus."),
+    ),
+    "Find problems": (
+        Listed("doctor", "doctor", "Check this host for problems that affect a mesh."),
+        Listed("ping", "connectivity", "Ping a member or address, and show the path to it."),
+        Listed("why", "routes", "Explain how packets reach a member or an address."),
+        Listed("routes", "routes", "List the routes that members advertise, and which are used."),
+        Listed("plan", "routes", "Show the interface of MESH and pending changes to it."),
+        Listed("converge", "connectivity", "Check whether other members have this node's changes."),
+    ),
+    "Describe this node to others": (
+        Listed("put-alias", "names", "Give this node a second name in MESH."),
+        Listed("put-description", "names", "Describe this node in one line for other members."),
+        Listed("set-service", "names", "Announce a service on this node, such as http."),
+        Listed("delete-service", "names", "Withdraw a service that this node has announced."),
+    ),
+    "Rules": (
+        Listed("rules", "rules", "Control who may reach whom in a mesh."),
+        Listed("grant", "granting", "Give a member tags or more rights, such as being an exit."),
+        Listed("revoke", "granting", "Take back what `grant` or `invite` allowed a member."),
+    ),
+    "Admins": (
+        Listed("admin", "admins", "List, add or remove admins, who can invite and evict."),
+        Listed("root", "root_key", "Move the root key, which appoints admins, to a safe place."),
+        Listed("list-tokens", "inviting", "List the tokens with which nodes can still join MESH."),
+        Listed("cancel-token", "inviting", "Cancel the token with this ID, as `list-tokens` shows it."),
+        Listed("history", "history", "List who was admitted, changed, evicted or made an admin."),
+    ),
+    "Devices without smeg-node": (
+        Listed("export", "exporting", "Export a wg-quick file for a phone or another device."),
+        Listed("delete-static", "exporting", "Remove a device that `export --static` has added."),
+    ),
+    "Configuration and backup": (
+        Listed("config", "configuring", "Create or check the configuration file of smeg-node."),
+        Listed("reload", "status", "Apply a changed configuration without dropping tunnels."),
+        Listed("backup", "backups", "Save the keys and meshes of this node in an encrypted file."),
+        Listed("restore", "backups", "Restore the keys and meshes from a backup."),
+    ),
+    "Shell": (
+        Listed("completion", "shells", "Print a script for tab completion in SHELL."),
+        Listed("manual", "shells", "Print the manual page, or a PAGE of the documentation, such as dns."),
+    ),
+}
+"""The commands under their headings, in the order of `--help`."""
+_BY_NAME = {entry.name: entry for entries in COMMANDS.values() for entry in entries}
 
 
 class SmegCli(Program):
-    sections: ClassVar = {
-        "Get started": ("up", "invite", "service"),
-        "Meshes": ("new-mesh", "join-mesh", "leave-mesh", "list-meshes", "members", "evict", "rotate-key"),
-        "Networks": ("share", "unshare", "shares", "ipv4", "exit"),
-        "Watch": ("status", "watch", "get-graph", "query-mesh", "metrics"),
-        "Find problems": ("doctor", "ping", "why", "routes", "plan", "converge"),
-        "Describe this node to others": ("put-alias", "put-description", "set-service", "delete-service"),
-        "Rules": ("rules", "grant", "revoke"),
-        "Admins": ("admin", "root", "list-tokens", "cancel-token", "history"),
-        "Devices without smeg-node": ("export", "delete-static"),
-        "Configuration and backup": ("config", "reload", "backup", "restore"),
-        "Shell": ("completion", "manual"),
-    }
+    sections: ClassVar = {heading: tuple(entry.name for entry in entries) for heading, entries in COMMANDS.items()}
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(_BY_NAME)
+
+    def summary(self, ctx: click.Context, name: str) -> str:
+        return _BY_NAME[name].summary
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if cmd_name not in _BY_NAME:
+            return None
+        module = import_module(f"smeg.cli.{_BY_NAME[cmd_name].module}")
+        commands = {each.name: each for each in vars(module).values() if isinstance(each, click.Command)}
+        return commands[cmd_name]
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        # The method of `click.Group` would load each command that it proposes.
+        entries = [entry for entry in _BY_NAME.values() if entry.name.startswith(incomplete)]
+        options = click.Command.shell_complete(self, ctx, incomplete)
+        return [CompletionItem(entry.name, help=entry.summary) for entry in entries] + options
 
 
-_FROM_OTHER_MODULES = (
-    up, invite, service, join_mesh, exit_, evict, rotate_key, *sharing.COMMANDS, watch, get_graph, query_mesh, doctor,
-    ping, converge, *names.COMMANDS, rules, grant, revoke, admin, root, list_tokens, cancel_token, history, export,
-    delete_static, config, backup, restore, completion, manual,
-)  # fmt: skip
-
-
-@click.group(cls=SmegCli, commands=_FROM_OTHER_MODULES, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=SmegCli, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(__version__, prog_name="smeg-cli")
 @shared_options
 def main() -> None:
     """Create, join and inspect WireGuard meshes, through smeg-node on this machine.
 
-    A MESH or NODE is its name, its id, or the start of its id if that is unique. Leave MESH out if there is only one.
+    Give a MESH or NODE by its name, its id, or a unique start of its id. Leave MESH out if there is only one.
 
     Exit status: 0 success, 1 failure, 2 wrong usage, 3 a problem was found (status, doctor, converge, config check).
     """
-
-
-@main.command("new-mesh")
-@click.argument("name")
-@click.option("--ipv4", type=sharing.mesh_range_or_none, metavar="RANGE|none",
-              help="The IPv4 network of the members, such as 10.20.0.0/16. Default: an unused one.")  # fmt: skip
-@with_settings
-def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:
-    """Create a mesh with this node as its first member.
-
-    This node gets its admin key, and so can invite and evict others.
-    """
-    result = settings.ask("new-mesh", {"name": name})
-    sharing.start_ipv4(settings.ask, result, ipv4)
-    settings.show(result, views.made_mesh)
-
-
-@main.command("leave-mesh")
-@mesh_argument
-@yes_option
-@with_settings
-def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
-    """Leave MESH and remove its interface from this node.
-
-    The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
-    key of the mesh, that key stays on disk, and the command prints where.
-    """
-    warn_of_losses(settings, mesh, None, yes)
-    settings.show(settings.ask("leave-mesh", {"mesh": mesh}), lambda result: _show_left(mesh, result))
-
-
-def _show_left(mesh: str, result: Mapping[str, Any]) -> None:
-    report("done", f"left {mesh}")
-    if result.get("keys"):
-        report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them controls the mesh")
-
-
-@main.command("list-meshes")
-@with_settings
-def list_meshes(settings: CliSettings) -> None:
-    """List the meshes that this node is in."""
-    settings.show(settings.ask("list-meshes", {}), views.meshes)
-
-
-@main.command()
-@mesh_argument
-@click.option("--state", "states", type=one_of(["alive", "daemon-down", "pruned", "quarantined"]), multiple=True,
-              help="Show only members in this state; can be repeated.")  # fmt: skip
-@with_settings
-def members(settings: CliSettings, mesh: str, states: tuple[str, ...]) -> None:
-    """List the members of MESH and their state.
-
-    The state is what this node sees; other members may see another.
-    """
-    which = {"state": list(states)} if states else {}
-    settings.show(settings.ask("members", {"mesh": mesh, **which}), views.members)
-
-
-@main.command()
-@mesh_argument
-@click.option("--without", type=NODE, multiple=True, metavar="NODE",
-              help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
-@with_settings
-def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
-    """Show the interface of MESH and pending changes to it."""
-    hypothetical = {"without": list(without)} if without else {}
-    settings.show(settings.ask("plan", {"mesh": mesh, **hypothetical}), views.changes if without else views.plan)
-
-
-@main.command()
-@click.argument("mesh", type=MESH, required=False)
-@click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
-@with_settings
-def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
-    """List the routes that members advertise, and which are used."""
-    result = settings.ask("routes", {"mesh": mesh})
-    settings.show(result, views.offers if offered else views.routes)
-
-
-@main.command()
-@click.argument("source", type=NODE, cls=MeshArgument, required=False)
-@click.argument("destination", type=NODE)
-@click.option("--port", help="Show whether the rules allow this port, such as 443, 53/udp or ssh.")
-@with_settings
-def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
-    """Explain how packets reach a member or an address.
-
-    For each hop it says which rule chose it. With --port or SOURCE, it says instead which of the mesh's rules lets
-    SOURCE, or this node, reach DESTINATION.
-    """
-    if source is None and port is None:
-        settings.show(settings.ask("why", {"destination": destination}), views.why)
-        return
-    settings.show(settings.ask("why", {"source": source, "destination": destination, "port": port}), show_allowed)
-
-
-@main.command()
-@with_settings
-def reload(settings: CliSettings) -> None:
-    """Apply a changed configuration without dropping tunnels.
-
-    The command lists what changed, and which settings need a restart of smeg-node. If the file has a mistake, nothing
-    changes.
-    """
-    settings.show(settings.ask("reload", {}), _show_reloaded)
-
-
-def _show_reloaded(result: Mapping[str, Any]) -> None:
-    changed, restart = (" ".join(map(str, result.get(name) or ())) for name in ("changed", "restart"))
-    report("done", f"changed: {changed}" if changed else "nothing has changed")
-    if restart:
-        report("hint", f"run `smeg-cli service restart` to apply {restart}")
-
-
-@main.command()
-@click.argument("mesh", type=MESH, required=False)
-@with_settings
-def status(settings: CliSettings, mesh: str | None) -> int:
-    """Show whether smeg-node and its meshes are healthy.
-
-    The exit status is 3 if they are not.
-    """
-    try:
-        result = settings.ask("status", {"mesh": mesh})
-    except LocalError as error:
-        warn_of_block(error)
-        raise
-    settings.show(result, views.status)
-    return 0 if result.get("healthy") is True else UNHEALTHY
-
-
-@main.command()
-@with_settings
-def metrics(settings: CliSettings) -> None:
-    """Print the metrics of smeg-node as Prometheus gets them.
-
-    `smeg-cli manual metrics` explains each one.
-    """
-    settings.show(settings.ask("metrics", {}), lambda result: click.echo(str(result.get("text", "")), nl=False))
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import click
 
 from smeg.cli.parameters import Whole, mesh_argument, one_of
 from smeg.cli.program import show_done, with_settings
-from smeg.cli.settings import CliSettings
+from smeg.cli.settings import CliSettings, only_set
 from smeg.dns_labels import spelt
 
 _PROTOCOL = one_of(["tcp", "udp"])
@@ -50,8 +50,8 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.command("set-service")
 @mesh_argument
 @click.argument("name")
-@click.option("--port", type=Whole(1, 65535), required=True)
-@click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True)
+@click.option("--port", type=Whole(1, 65535), required=True, help="The port of the service.")
+@click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
 @click.option("--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for DNS; can be repeated.")
 @with_settings
 def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol: str, texts: tuple[str, ...]) -> None:
@@ -68,12 +68,9 @@ def set_service(settings: CliSettings, mesh: str, name: str, port: int, protocol
 @click.command("delete-service")
 @mesh_argument
 @click.argument("name")
-@click.option("--protocol", type=_PROTOCOL, help="Withdraw only this one. Default: both.")
+@click.option("--protocol", type=_PROTOCOL, help="Withdraw it only for this protocol. Default: both.")
 @with_settings
 def delete_service(settings: CliSettings, mesh: str, name: str, protocol: str | None) -> None:
     """Withdraw a service that this node has announced."""
-    arguments = {"mesh": mesh, "name": name, **({"protocol": protocol} if protocol else {})}
+    arguments = {"mesh": mesh, "name": name, **only_set(protocol=protocol)}
     show_done(settings, settings.ask("delete-service", arguments), f"{name.lower()} is no longer announced to {mesh}")
-
-
-COMMANDS = (put_alias, put_description, set_service, delete_service)

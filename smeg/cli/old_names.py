@@ -26,31 +26,40 @@ ARGUMENTS: Mapping[str, Mapping[str, str]] = {
 """For each command, the old options that are arguments now. The arguments have the order in which they first appear
 here."""
 
-_OF_NODE = "it is now a setting of the whole node in the configuration file"
-_TOKEN = "a token replaces it: run `smeg-cli invite MESH` on a member, then `smeg-cli join-mesh FILE` here"
+_NODE_SETTING = "it is now a setting of the whole node in the configuration file"
+_USE_TOKEN = "a token replaces it: run `smeg-cli invite MESH` on a member, then `smeg-cli join-mesh FILE` here"
+_NOW_SETTINGS = {
+    option: f"{_NODE_SETTING}: {key}"
+    for key, options in {
+        "wireguardPort": ("-p", "--wgport"),
+        "publicEndpoint": ("-e", "--endpoint"),
+        "role": ("-r", "--role"),
+        "keepAliveWg": ("-k", "--KeepAliveWg"),
+        "advertiseRoutes": ("-a", "--advertise"),
+        "advertiseDefaults": ("-d", "--defaults"),
+    }.items()
+    for option in options
+}
 GONE: Mapping[str, Mapping[str, str]] = {
-    command: {
-        **{name: f"{_OF_NODE}: wireguardPort" for name in ("-p", "--wgport")},
-        **{name: f"{_OF_NODE}: publicEndpoint" for name in ("-e", "--endpoint")},
-        **{name: f"{_OF_NODE}: role" for name in ("-r", "--role")},
-        **{name: f"{_OF_NODE}: keepAliveWg" for name in ("-k", "--KeepAliveWg")},
-        **{name: f"{_OF_NODE}: advertiseRoutes" for name in ("-a", "--advertise")},
-        **{name: f"{_OF_NODE}: advertiseDefaults" for name in ("-d", "--defaults")},
-        **({name: _TOKEN for name in ("-m", "--meshid", "-i", "--ip")} if command == "join-mesh" else {}),
-    }
-    for command in ("new-mesh", "join-mesh")
-} | {"set-service": {name: "use --port, --protocol and --text" for name in ("-v", "--value")}}
+    "new-mesh": _NOW_SETTINGS,
+    "join-mesh": _NOW_SETTINGS | dict.fromkeys(("-m", "--meshid", "-i", "--ip"), _USE_TOKEN),
+    "set-service": dict.fromkeys(("-v", "--value"), "use --port, --protocol and --text"),
+}
 """For each command, the old options without an equivalent, and what to do instead."""
+_TRANSLATED_COMMANDS = {*COMMANDS, *ARGUMENTS, *GONE}
+_OPTIONS_WITH_VALUE = ("--socket", "--timeout", "--format")
 
 
 def modernised(words: Sequence[str]) -> list[str]:
     """Translate the words of a command line. Raises `click.UsageError` for an option without an equivalent."""
     index = _command_index(words)
-    if index is None or words[index] not in _KNOWN:
+    if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
-    command, before, after = COMMANDS.get(words[index], words[index]), list(words[:index]), list(words[index + 1 :])
-    gone, arguments = GONE.get(command, {}), ARGUMENTS.get(command, {})
-    found: dict[str, str] = {}
+    command = COMMANDS.get(words[index], words[index])
+    gone = GONE.get(command, {})
+    arguments = ARGUMENTS.get(command, {})
+    after = list(words[index + 1 :])
+    values: dict[str, str] = {}
     others: list[str] = []
     while after:
         name, equals, value = after.pop(0).partition("=")
@@ -60,15 +69,15 @@ def modernised(words: Sequence[str]) -> list[str]:
         if name in gone:
             context = click.Context(click.Command(command), info_name=f"smeg-cli {command}")
             raise click.UsageError(f"{command} no longer has {name}: {gone[name]}", context)
-        if name in arguments and (equals or after) and arguments[name] not in found:
-            found[arguments[name]] = value if equals else after.pop(0)
+        if name in arguments and (equals or after) and arguments[name] not in values:
+            values[arguments[name]] = value if equals else after.pop(0)
         else:
             others.append(name + equals + value)
-    order = list(dict.fromkeys(arguments.values()))
-    first = [found[name] for name in order if name in found]
-    # After `--`, words that begin with a dash are not options.
-    protected = ["--", *first] if any(word.startswith("-") for word in first) and "--" not in others else first
-    return [*before, command, *(others + protected if protected[:1] == ["--"] else protected + others)]
+    positional = [values[name] for name in dict.fromkeys(arguments.values()) if name in values]
+    if any(word.startswith("-") for word in positional) and "--" not in others:
+        # After `--`, words that begin with a dash are not options.
+        return [*words[:index], command, *others, "--", *positional]
+    return [*words[:index], command, *positional, *others]
 
 
 def _command_index(words: Sequence[str]) -> int | None:
@@ -77,9 +86,5 @@ def _command_index(words: Sequence[str]) -> int | None:
     for index, word in enumerate(words):
         if not is_value and not word.startswith("-"):
             return index
-        is_value = not is_value and word in _WITH_VALUE
+        is_value = not is_value and word in _OPTIONS_WITH_VALUE
     return None
-
-
-_KNOWN = {*COMMANDS, *ARGUMENTS, *GONE}
-_WITH_VALUE = ("--socket", "--timeout", "--format")

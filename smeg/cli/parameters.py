@@ -21,11 +21,15 @@ from smeg.cli.tables import ID_SHOWN, rows_of
 from smeg.dns_labels import WORDS, label
 from smeg.errors import LocalError, SmegError
 from smeg.model.restored import REPLACED
+from smeg.moved import departed
+
+__getattr__ = departed(__name__)
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _T = TypeVar("_T")
 FILE = click.Path(path_type=Path)
 _COMPLETION_TIMEOUT = 1.0
+"""seconds."""
 _MAX_COMPLETIONS = 200
 
 
@@ -72,8 +76,8 @@ class Whole(click.types.IntParamType):
 
 
 def duration(text: str) -> int:
-    """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. The least is one second."""
-    found = round(_parsed(notation.duration, text))
+    """A duration such as `90s`, `10m`, `1h30m` or `7d`, as whole seconds. The minimum is one second."""
+    found = round(parse_argument(notation.duration, text))
     if found < 1:
         raise click.BadParameter(f"{text!r} is less than a second")
     return found
@@ -81,44 +85,23 @@ def duration(text: str) -> int:
 
 def duration_or_zero(text: str) -> int:
     """The same as `duration`, but it may be 0."""
-    return 0 if _parsed(notation.duration, text) == 0 else duration(text)
+    return 0 if parse_argument(notation.duration, text) == 0 else duration(text)
 
 
 def seconds(text: str) -> float:
     """A time to wait, from 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
-    found = _parsed(notation.seconds, text)
+    found = parse_argument(notation.seconds, text)
     if not 0.01 <= found <= 3600:
         raise click.BadParameter(f"{text!r} is not between 10ms and 1h")
     return found
 
 
-def _parsed(read: Callable[[str], _T], text: str) -> _T:
+def parse_argument(read: Callable[[str], _T], text: str) -> _T:
+    """Parse `text` with a function that raises `ValueError`."""
     try:
         return read(text)
     except ValueError as error:
         raise click.BadParameter(str(error)) from None
-
-
-def prefix(text: str) -> str:
-    """An IPv4 or IPv6 prefix that a node may offer, in canonical form. No bit after its length may be set."""
-    # Slow to import, and few commands have prefixes.
-    from smeg.config.values import granted_prefix as read
-
-    try:
-        return str(read(notation.ordinary(text)))
-    except ValueError as error:
-        raise click.BadParameter(f"it {error}; a prefix is needed, such as 2001:db8::/32 or 192.168.1.0/24") from None
-
-
-def network(text: str) -> str:
-    """An IPv4 or IPv6 network. An address in it will do, as `ip address` prints it."""
-    # Slow to import, and few commands have networks.
-    from smeg.model.shared_here import read_network
-
-    try:
-        return str(read_network(notation.ordinary(text)))
-    except LocalError as error:
-        raise click.BadParameter(str(error.problem)) from None
 
 
 def name(text: str) -> str:
@@ -128,26 +111,6 @@ def name(text: str) -> str:
     except ValueError as error:
         raise click.BadParameter(f"it {error}; a name is {WORDS}") from None
     return text
-
-
-def tag(text: str) -> str:
-    """A valid tag, unchanged."""
-    # Slow to import.
-    from smeg.config.values import tag as read
-
-    try:
-        read(text)
-    except ValueError as error:
-        raise click.BadParameter(f"it {error}; a tag is {WORDS}") from None
-    return text
-
-
-def address(text: str) -> str:
-    """An IP address without a zone, in canonical form."""
-    # Slow to import.
-    from smeg.config.values import address as read
-
-    return str(_parsed(read, notation.ordinary(text)))
 
 
 class KnownName(click.types.StringParamType):
@@ -188,7 +151,10 @@ NODE = KnownName(_member_names)
 
 
 class MeshArgument(click.Argument):
-    """The first argument, mostly MESH. It may be left out even if others follow: the words then belong to them."""
+    """A first argument, usually MESH, that can be left out although required arguments follow it.
+
+    click assigns words to arguments from left to right. If one word is missing, this moves each to the next argument.
+    """
 
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
@@ -222,19 +188,20 @@ def only_mesh(settings: CliSettings) -> str:
         return names[0]
     if names:
         # Meshes with the same name are distinguished by their ids.
-        known = (
+        choices = (
             name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:ID_SHOWN]})"
             for name, mesh in zip(names, meshes, strict=True)
         )
-        raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(known))}")
-    if why := eviction_message(settings):
-        raise LocalError("unknown-mesh", f"this node is not in a mesh: {why}", "ask an admin for a code to join again")
+        raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
+    if reason := eviction_message(settings):
+        raise LocalError(
+            "unknown-mesh", f"this node is not in a mesh: {reason}", "ask an admin for a code to join again"
+        )
     hint = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
 def eviction_message(settings: CliSettings) -> str | None:
-    """The message from `status` if this node was evicted from a mesh, or if another machine has taken its place, and it
-    has not joined a mesh again."""
+    """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
     problems = rows_of(settings.ask("status", {}), "problems")
     return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED)), None)

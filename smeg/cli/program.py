@@ -13,6 +13,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
+from difflib import get_close_matches
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, NoReturn, TypeVar
@@ -29,7 +30,11 @@ from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refu
 from smeg.errors import Problem, SmegError
 from smeg.moved import departed
 
-FAILED, USAGE, UNHEALTHY, INTERRUPTED = 1, 2, 3, 130
+FAILED = 1
+USAGE = 2
+UNHEALTHY = 3
+"""The command worked, and has found a problem."""
+INTERRUPTED = 130
 _COLOURS = {"error": "red", "hint": "cyan", "done": "green"}
 _DEFAULT_HINT = "`smeg-cli status` shows whether smeg-node has a problem"
 """The hint for errors of the daemon that have none."""
@@ -51,8 +56,7 @@ _SYNONYMS = {
     "--version": "version",
 }
 _COMMAND_BY_SYNONYM = {word: command for command, synonyms in _SYNONYMS.items() for word in synonyms.split()}
-"""Words that other programs use for a command, with the equivalent here. click's own suggestions would miss them, or be
-wrong."""
+"""Words that other programs use for a command, with the equivalent here."""
 _TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
 
 __getattr__ = departed(__name__)
@@ -95,8 +99,12 @@ class Program(Sections):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args[0] in _COMMAND_BY_SYNONYM and self.get_command(ctx, args[0]) is None:
-            ctx.fail(f"No such command '{args[0]}'. Did you mean '{_COMMAND_BY_SYNONYM[args[0]]}'?")
+        word = args[0]
+        names = self.list_commands(ctx)
+        if word not in names and not word.startswith("-") and not ctx.resilient_parsing:
+            similar = [_COMMAND_BY_SYNONYM[word]] if word in _COMMAND_BY_SYNONYM else get_close_matches(word, names)
+            if similar:
+                ctx.fail(f"No such command {word!r}. Did you mean {' or '.join(map(repr, similar))}?")
         return super().resolve_command(ctx, args)
 
     def main(
@@ -113,7 +121,6 @@ class Program(Sections):
                 # Characters that the terminal cannot show are replaced by their codes.
                 stream.reconfigure(errors="backslashreplace")
         words = list(sys.argv[1:] if args is None else args)
-        machine = _machine_format(words)
         try:
             status = super().main(modernised(words), prog_name or "smeg-cli", complete_var, False, **extra)
             sys.stdout.flush()
@@ -125,12 +132,12 @@ class Program(Sections):
             error.show()
             sys.exit(USAGE)
         except Exception as error:
-            _fail(error, machine)
+            _fail(error, _machine_format(words))
         sys.exit(status if isinstance(status, int) else 0)
 
 
 def _machine_format(words: Sequence[str]) -> str | None:
-    """The format for errors. It is also found if the other arguments are invalid."""
+    """`json` or `yaml` if the command line asks for it. This works even if click cannot parse the line."""
     if "--json" in words:
         return "json"
     words = [word.lower() for word in words]
@@ -138,24 +145,20 @@ def _machine_format(words: Sequence[str]) -> str | None:
     return next((name for name in MACHINES if ("--format", name) in pairs), None)
 
 
-def _fail(error: Exception, machine: str | None) -> NoReturn:
+def _fail(error: Exception, machine_format: str | None) -> NoReturn:
     problem, status = _problem(error)
-    if refuses_output(error):
-        # The rest of the result must not be printed after the error.
-        machine = None
-    try:
-        if machine is not None:
-            write = write_yaml if machine == "yaml" else write_json
+    # After a failed write, another one would also print the rest of the result.
+    if machine_format is not None and not refuses_output(error):
+        write = write_yaml if machine_format == "yaml" else write_json
+        with suppress(OSError):
             write({"error": problem_fields(problem)})
-    except OSError:
-        # Standard error may still be writable.
-        machine = None
     with suppress(OSError):
         report_error(problem)
     _exit(status)
 
 
 def _problem(error: Exception) -> tuple[Problem, int]:
+    """The message and the exit status for an exception."""
     match error:
         case SmegError():
             return replace(error.problem, hint=error.problem.hint or _DEFAULT_HINT), FAILED

@@ -12,6 +12,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import click
+import jmespath
+from jmespath.exceptions import JMESPathError
 
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
@@ -35,10 +37,6 @@ name."""
 
 def search(expression: str, members: list[Any]) -> Any:
     """Evaluate a JMESPath expression over the members. Returns JSON values. Raises `LocalError` (`bad-query`)."""
-    # Slow to import.
-    import jmespath
-    from jmespath.exceptions import JMESPathError
-
     if len(expression) > MAX_EXPRESSION:
         raise LocalError("bad-query", f"the expression has more than {MAX_EXPRESSION} characters", _HINT)
     old = [name for name in OLD_FIELDS if re.search(rf"\b{name}\b(?!\s*\()", expression)]

@@ -19,14 +19,15 @@ from smeg.errors import LocalError
 _TIMEOUT = 60.0
 """seconds for the whole command."""
 _PING_TIMEOUT = 1.0
+"""seconds."""
 
 
 @click.command("rotate-key")
 @mesh_argument
 @click.option("--overlap", type=duration_or_zero, default="24h", show_default=True,
-              help="How long the old address works, too. With 0s it ends at once.")  # fmt: skip
+              help="How long the old address keeps working. With 0s it ends at once.")  # fmt: skip
 @click.option("--end-old", is_flag=True,
-              help="Keep the present key, and end the overlap of an earlier `rotate-key` now.")  # fmt: skip
+              help="Keep the current key, and end the overlap of an earlier `rotate-key` now.")  # fmt: skip
 @with_settings
 def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) -> int:
     """Replace this node's WireGuard key in MESH.
@@ -41,23 +42,20 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
         show_done(settings, ended, f"{ended.get('former')} has ended in {ended.get('mesh')}")
         return 0
     answer = settings.ask("rotate-key", {"mesh": mesh, "overlap": overlap})
-    _await_new_address(settings, mesh, answer, deadline)
+    _await_new_address(settings, answer, deadline)
     reached, silent = _ping_members(settings, mesh, str(answer.get("address")), deadline)
-    # Only now is the port certain to be the new one.
-    row = _await_new_address(settings, mesh, answer, deadline)
+    # Ask again, because the first row may still have had the old port.
+    row = _await_new_address(settings, answer, deadline)
     details = {name: row.get(name) for name in ("interface", "port", "role")}
     settings.show({**answer, **details, "reached": reached, "silent": silent}, _show_rotation)
     return UNHEALTHY if silent and not reached else 0
 
 
-def _await_new_address(
-    settings: CliSettings, mesh: str, answer: Mapping[str, Any], deadline: float
-) -> Mapping[str, Any]:
+def _await_new_address(settings: CliSettings, answer: Mapping[str, Any], deadline: float) -> Mapping[str, Any]:
     """Wait until this node has its new address. Returns the mesh's row of `list-meshes`. Raises `LocalError`."""
     for _ in poll_until(deadline):
         for row in rows_of(settings.ask("list-meshes", {}), "meshes"):
-            same = mesh == row.get("name") or str(row.get("id")).startswith(mesh)
-            if same and row.get("address") == answer.get("address"):
+            if row.get("address") == answer.get("address"):
                 return row
     message = f"{answer.get('signer')} has not signed the new key yet"
     raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
@@ -74,7 +72,7 @@ def _await_end(settings: CliSettings, mesh: str, answer: Mapping[str, Any], dead
 
 
 def _ping_members(settings: CliSettings, mesh: str, source: str, deadline: float) -> tuple[list[str], list[str]]:
-    """Ping some living members until all of them answer. Returns the names that answered, and the others."""
+    """Ping some members that are alive until all of them answer. Returns the names that answered, and the others."""
     rows = rows_of(settings.ask("members", {"mesh": mesh, "state": ["alive"]}), "members")
     others = [row for row in rows if row.get("self") is not True][:MAX_PINGED]
     silent = {str(row.get("name")): str(row.get("address")) for row in others}

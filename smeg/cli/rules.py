@@ -1,4 +1,7 @@
-"""`smeg-cli rules`: says who may reach whom in a mesh."""
+"""`smeg-cli rules`: shows, checks and changes the rules that say who may reach whom in a mesh.
+
+The daemon parses the text of the rules, and computes what it would change. `smeg/rules/__init__.py` lists its steps.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +14,11 @@ from typing import Any
 
 import click
 
-from smeg.cli.configuring import read_text
+from smeg.cli.files import read_text
 from smeg.cli.parameters import duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
-from smeg.cli.settings import CliSettings
-from smeg.cli.tables import Cell, clean, print_labelled, rows_of, show_rows
+from smeg.cli.settings import CliSettings, only_set
+from smeg.cli.tables import Cell, clean, coloured, print_labelled, rows_of, show_rows
 from smeg.decoding import UNDECODED
 from smeg.errors import LocalError
 
@@ -26,17 +29,24 @@ _EXAMPLE = """\
 allow:
   - {from: all}
 """
-"""The text to begin with in a mesh without rules. It allows as much."""
-TRIAL = "Bring the former rules back after this time, such as 60s, unless you run `smeg-cli rules confirm`."
+"""The text that the editor starts with in a mesh without rules. It allows everything."""
 NO_RULES = "the mesh has no rules; everybody reaches everything"
 _MAX_CHANGES = 20
-"""changes that are listed."""
+"""The most changes that are listed."""
+
+_trial_option = click.option(
+    "--confirm",
+    "trial",
+    type=duration,
+    metavar="TIME",
+    help="Restore the previous rules after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
+)
 
 
 @click.group()
 @shared_options
 def rules() -> None:
-    """Say who may reach whom in a mesh. Without rules, everybody reaches everything."""
+    """Control who may reach whom in a mesh. Without rules, everybody reaches everything."""
 
 
 @rules.command()
@@ -45,9 +55,9 @@ def rules() -> None:
 @with_settings
 def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Find mistakes in the rules in FILE, with their lines. Nothing is changed."""
-    found = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
-    settings.show(found, lambda _: _show_mistakes(file, found))
-    if found["mistakes"]:
+    result = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    settings.show(result, lambda _: _show_mistakes(file, result))
+    if result["mistakes"]:
         return UNHEALTHY
     report("done", f"{file} has no mistakes")
     return 0
@@ -59,20 +69,20 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Show what the rules in FILE would change, and for whom. Nothing is changed."""
-    found = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
-    settings.show(found, lambda _: _show_difference(file, found))
-    return UNHEALTHY if found["mistakes"] else 0
+    result = settings.ask("rules-check", {"mesh": mesh, "text": _read_rules(file)})
+    settings.show(result, lambda _: _show_difference(file, result))
+    return UNHEALTHY if result["mistakes"] else 0
 
 
 @rules.command()
 @mesh_argument
 @click.argument("file", type=click.Path(allow_dash=True))
-@click.option("--confirm", "trial", type=duration, metavar="DURATION", help=TRIAL)
-@click.option("--replace", is_flag=True, help="Do so even if somebody else has changed the rules since.")
+@_trial_option
+@click.option("--replace", is_flag=True, help="Apply them even if another admin has changed the rules meanwhile.")
 @click.option("--yes", is_flag=True, help="Do not ask, even if the rules allow nothing.")
 @with_settings
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
-    """Let the rules in FILE count for all members. This needs an admin.
+    """Apply the rules in FILE to all members. Run this on an admin.
 
     It first shows what changes for whom, and names the members that cannot enforce rules.
     """
@@ -80,23 +90,25 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
 
 
 def _apply(settings: CliSettings, mesh: str, name: str, text: str, trial: int | None, replace: bool, yes: bool) -> int:
-    found = settings.ask("rules-check", {"mesh": mesh, "text": text})
-    if found["mistakes"]:
-        settings.show(found, lambda _: _show_mistakes(name, found))
+    result = settings.ask("rules-check", {"mesh": mesh, "text": text})
+    if result["mistakes"]:
+        settings.show(result, lambda _: _show_mistakes(name, result))
         return UNHEALTHY
     if settings.machine_format is None:
-        _show_mistakes(name, found)
-        _show_changes(found)
-    for row in found["unable"]:
+        _show_mistakes(name, result)
+        _show_changes(result)
+    for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
-    questions = [f"{each} is another machine than in the present rules" for each in found["moved"]]
-    questions += ["these rules allow nothing"] if found["blocks_everything"] else []
-    for question in questions if not yes else ():
+    risks = [f"{each} is another machine than in the present rules" for each in result["moved"]]
+    if result["blocks_everything"]:
+        risks.append("these rules allow nothing")
+    if risks and not yes:
         if not sys.stdin.isatty() or name == "-":
-            raise LocalError("unconfirmed", question, "add --yes if that is meant")
-        click.confirm(f"{question}. Is that meant?", abort=True, err=True)
-    asked = {"mesh": mesh, "text": text, "replace": replace, **({"trial": trial} if trial else {})}
-    settings.show(settings.ask("rules-apply", asked), _show_applied)
+            raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
+        for risk in risks:
+            click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
+    arguments = {"mesh": mesh, "text": text, "replace": replace, **only_set(trial=trial)}
+    settings.show(settings.ask("rules-apply", arguments), _show_applied)
     return 0
 
 
@@ -105,7 +117,7 @@ def _show_applied(result: Mapping[str, Any]) -> None:
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
         return
-    report("done", f"version {version} of the rules counts now")
+    report("done", f"version {version} of the rules is in force now")
     if result.get("trial_until"):
         report("next", "run `smeg-cli rules confirm` in time, or the former rules come back")
     report("hint", "`smeg-cli rules status` shows who enforces it")
@@ -113,10 +125,10 @@ def _show_applied(result: Mapping[str, Any]) -> None:
 
 @rules.command()
 @mesh_argument
-@click.option("--confirm", "trial", type=duration, metavar="DURATION", help=TRIAL)
+@_trial_option
 @with_settings
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
-    """Change the rules in your editor, and apply them. This needs an admin."""
+    """Change the rules in your editor, and apply them. Run this on an admin."""
     before = settings.ask("rules", {"mesh": mesh}).get("text") or _EXAMPLE
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:
@@ -153,7 +165,7 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 @mesh_argument
 @with_settings
 def undo(settings: CliSettings, mesh: str) -> None:
-    """End a trial at once, and bring the former rules back."""
+    """End a trial at once, and restore the previous rules."""
     show_done(settings, settings.ask("rules-undo", {"mesh": mesh}), "the former rules are back")
 
 
@@ -171,9 +183,9 @@ def remove(settings: CliSettings, mesh: str) -> None:
 @with_settings
 def show(settings: CliSettings, mesh: str) -> None:
     """Print the rules, in the form that `apply` reads."""
-    found = settings.ask("rules", {"mesh": mesh})
-    text = found["text"]
-    settings.show({"version": found["version"], "text": text}, lambda _: _show_text(text))
+    result = settings.ask("rules", {"mesh": mesh})
+    text = result["text"]
+    settings.show({"version": result["version"], "text": text}, lambda _: _show_text(text))
 
 
 def _show_text(text: str | None) -> None:
@@ -189,45 +201,47 @@ def _show_text(text: str | None) -> None:
 @with_settings
 def status(settings: CliSettings, mesh: str) -> int:
     """Show which members enforce the newest rules."""
-    found = settings.ask("rules", {"mesh": mesh})
-    settings.show(found, _show_status)
-    late = any(row["state"] in ("not yet", "cannot") for row in found["members"])
-    return UNHEALTHY if found["text"] is not None and late else 0
+    result = settings.ask("rules", {"mesh": mesh})
+    settings.show(result, _show_status)
+    behind = any(row["state"] in ("not yet", "cannot") for row in result["members"])
+    return UNHEALTHY if result["text"] is not None and behind else 0
 
 
-def _show_status(found: Mapping[str, Any]) -> None:
-    if found["text"] is None:
+def _show_status(result: Mapping[str, Any]) -> None:
+    if result["text"] is None:
         print_labelled("note", NO_RULES, "yellow")
         return
-    rows = rows_of(found, "members")
+    rows = rows_of(result, "members")
     enforcing = sum(row["state"] == "enforced" for row in rows)
     print_labelled(
         "done",
-        f"{enforcing} of {len(rows)} members enforce version {found['version']}, signed by {found['by']}",
+        f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}",
         "green",
     )
-    if found["trial_until"]:
+    if result["trial_until"]:
         print_labelled(
             "next", "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `rules undo`", "cyan"
         )
-    for name in found["lost_by"]:
+    for name in result["lost_by"]:
         print_labelled(
-            "note", f"{name} signed version {found['version']} at the same time; those rules do not count", "yellow"
+            "note",
+            f"{name} signed version {result['version']} at the same time; those rules are not in force",
+            "yellow",
         )
-    for name in found["gone"]:
+    for name in result["gone"]:
         print_labelled(
             "note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow"
         )
-    for sentence in found["unproven"]:
+    for sentence in result["unproven"]:
         print_labelled("note", sentence, "yellow")
     columns: dict[str, Cell] = {"NAME": "name", "STATE": "state", "VERSION": "version", "PROBLEM": "problem"}
-    if late := [row for row in rows if row["state"] != "enforced"]:
-        show_rows(late, columns, ("PROBLEM",))
+    if behind := [row for row in rows if row["state"] != "enforced"]:
+        show_rows(behind, columns, ("PROBLEM",))
 
 
-def _show_mistakes(file: str, found: Mapping[str, Any]) -> None:
+def _show_mistakes(file: str, result: Mapping[str, Any]) -> None:
     for key, label, colour in (("mistakes", "problem", "red"), ("warnings", "warning", "yellow")):
-        for row in found[key]:
+        for row in result[key]:
             print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
 
 
@@ -240,32 +254,19 @@ def _read_rules(file: str) -> str:
         raise LocalError(error.problem.code, error.problem.message, hint) from None
 
 
-def _show_difference(file: str, found: Mapping[str, Any]) -> None:
-    _show_mistakes(file, found)
-    if not found["mistakes"]:
-        _show_changes(found)
+def _show_difference(file: str, result: Mapping[str, Any]) -> None:
+    _show_mistakes(file, result)
+    if not result["mistakes"]:
+        _show_changes(result)
 
 
-def _show_changes(found: Mapping[str, Any]) -> None:
-    changes = found["changes"]
+def _show_changes(result: Mapping[str, Any]) -> None:
+    changes = result["changes"]
     for row in changes[:_MAX_CHANGES]:
         verb, colour = ("gain", "green") if row["gained"] else ("lose", "red")
         text = f"{verb}  {row['from']}: {row['services']} on {row['to']}"
-        click.echo(click.style(clean(text), fg=colour))
+        click.echo(coloured(clean(text), colour))
     if len(changes) > _MAX_CHANGES:
         click.echo(f"and {len(changes) - _MAX_CHANGES} other changes")
     if not changes:
         click.echo("nothing changes for anybody")
-
-
-def show_allowed(result: Mapping[str, Any]) -> None:
-    """Print whether the rules allow a connection, and why."""
-    pair, reached = f"{result['from']} to {result['to']}", f"{result['from']} reaches {result['services']} there"
-    if not result["version"]:
-        print_labelled("allowed", f"{pair}, because {result['mesh']} has no rules", "green")
-    elif result["allowed"]:
-        print_labelled("allowed", f"{pair}, by line {result['line']} of the rules: {clean(result['rule'])}", "green")
-        print_labelled("note", reached, "cyan")
-    else:
-        print_labelled("refused", f"{pair}, because no rule allows it", "red")
-        print_labelled("note", reached, "cyan")

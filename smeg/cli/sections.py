@@ -1,40 +1,41 @@
-"""Lists the commands in the help of a group by purpose, each with its whole first sentence."""
+"""Lists the commands in the help of a group under headings, each with its whole first sentence."""
 
 from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import ClassVar
 
 import click
 
 
 class Sections(click.Group):
-    """A group whose help lists the commands under the headings in `sections`. click would shorten their
-    descriptions."""
+    """A group whose help has headings, and does not shorten the summaries of commands as click would."""
 
     sections: ClassVar[Mapping[str, tuple[str, ...]]] = {}
-    """The names of commands by heading. Commands that are missing here are listed last."""
+    """The names of all commands by heading. If this is empty, there is only one heading."""
+
+    def summary(self, ctx: click.Context, name: str) -> str:
+        return first_sentence(self.commands[name])
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        rows = {name: first_sentence(command) for name, command in self.commands.items() if not command.hidden}
-        width = max(map(len, rows), default=0)
-        for heading, names in self.in_sections(rows):
+        sections = self.sections or {"Commands": tuple(self.commands)}
+        # The columns are aligned across all sections.
+        width = max(map(len, self.list_commands(ctx)))
+        for heading, names in sections.items():
             with formatter.section(heading):
-                # The columns are aligned across all sections.
-                formatter.write_dl([(name.ljust(width), rows[name]) for name in names], col_max=width)
-
-    def in_sections(self, names: Iterable[str]) -> list[tuple[str, list[str]]]:
-        """The headings that have any of these commands, each with its commands."""
-        known = [name for row in self.sections.values() for name in row]
-        unlisted = [name for name in names if name not in known]
-        headings = {**self.sections, "Other commands" if known else "Commands": unlisted}
-        found = [(heading, [name for name in row if name in names]) for heading, row in headings.items()]
-        return [(heading, row) for heading, row in found if row]
+                formatter.write_dl([(name.ljust(width), self.summary(ctx, name)) for name in names], col_max=width)
 
 
 def first_sentence(command: click.Command) -> str:
     """The first sentence of a command's help."""
     text = " ".join(inspect.cleandoc(command.help or "").partition("\n\n")[0].split())
     return re.split(r"(?<=\.)\s", text, maxsplit=1)[0]
+
+
+def subcommands(group: click.Group) -> dict[str, click.Command]:
+    """The commands of a group by name. Unlike `group.commands`, this includes commands that are loaded on demand."""
+    context = click.Context(group)
+    names = group.commands or group.list_commands(context)
+    return {name: command for name in names if (command := group.get_command(context, name))}

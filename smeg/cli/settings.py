@@ -16,7 +16,10 @@ from smeg.folders import control_socket, usual_folders
 
 TABLE = "table"
 MACHINES = ("json", "yaml")
+"""The output formats for programs."""
 FORMATS = (TABLE, *MACHINES)
+DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
+"""The codes of errors which mean that the daemon does not run, or is still starting."""
 _DEFAULT_TIMEOUT = 10.0
 """seconds."""
 
@@ -39,7 +42,9 @@ class CliSettings:
     @property
     def machine_format(self) -> str | None:
         """`json` or `yaml` if the output is for a program, None if it is for a person."""
-        return "json" if self.json else self.format if self.format in MACHINES else None
+        if self.json:
+            return "json"
+        return self.format if self.format in MACHINES else None
 
     def ask(self, command: str, arguments: Mapping[str, Any], timeout: float = _DEFAULT_TIMEOUT) -> dict[str, Any]:
         """Send a command to the daemon, and return its result. Waits for --timeout, or else `timeout` seconds. Raises
@@ -66,6 +71,11 @@ class CliSettings:
             write_json(content)
 
 
+def only_set(**arguments: object) -> dict[str, Any]:
+    """The optional arguments of a request that are not empty. The daemon has defaults for the others."""
+    return {name: value for name, value in arguments.items() if value}
+
+
 def default_socket() -> Path:
     """The socket of this user's daemon, or of root's daemon if only that exists."""
     own = control_socket(usual_folders(os.geteuid() == 0, os.environ)[1])
@@ -78,7 +88,7 @@ def write_json(content: object) -> None:
 
 
 def write_yaml(content: object) -> None:
-    # Slow to import.
+    # Few calls need YAML, and loading it would add a tenth to the time of all others.
     import yaml
 
     dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)

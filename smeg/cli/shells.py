@@ -12,12 +12,13 @@ from click.shell_completion import ShellComplete, get_completion_class
 
 from smeg import __version__
 from smeg.cli.program import with_settings
-from smeg.cli.sections import Sections
+from smeg.cli.sections import first_sentence, subcommands
 from smeg.cli.settings import CliSettings
 
 SHELLS = ("bash", "zsh", "fish")
-_PROGRAM, _VARIABLE = "smeg-cli", "_SMEG_CLI_COMPLETE"
-_SHARED = ("socket", "json", "format", "timeout", "help")
+_PROGRAM = "smeg-cli"
+_COMPLETION_VARIABLE = "_SMEG_CLI_COMPLETE"
+_SHARED_OPTIONS = ("socket", "json", "format", "timeout", "help")
 _FILES = (
     ("/etc/smegmesh/node.yaml", "The configuration of smeg-node. Without root: ~/.config/smegmesh/node.yaml."),
     ("/var/lib/smegmesh/node.yaml", "The configuration of smeg-node where /etc is read-only."),
@@ -39,7 +40,7 @@ def completion(settings: CliSettings, shell: str) -> None:
     """
     shell_class = get_completion_class(shell)
     assert shell_class is not None, "click knows these three"
-    completer = shell_class(click.Group(), {}, _PROGRAM, _VARIABLE)
+    completer = shell_class(click.Group(), {}, _PROGRAM, _COMPLETION_VARIABLE)
     # The `source` method of the subclass would start the shell to find out its version.
     text = ShellComplete.source(completer)
     settings.show_text("script", text)
@@ -55,7 +56,7 @@ def manual(context: click.Context, settings: CliSettings, page: str | None) -> N
     To read the manual page, type: smeg-cli manual | man -l -
     """
     root = context.find_root().command
-    assert isinstance(root, Sections)
+    assert isinstance(root, click.Group)
     text = manual_page(root, _PROGRAM) if page is None else _documentation(page)
     settings.show_text("manual", text)
 
@@ -65,27 +66,26 @@ def _documentation(page: str) -> str:
     pages = {file.name.removesuffix(".md"): file for file in (resources.files("smeg") / "pages").iterdir()
              if file.name.endswith(".md")}  # fmt: skip
     if page not in pages:
-        raise click.BadParameter(f"there is no page {page!r}, but these: {', '.join(sorted(pages))}")
+        raise click.BadParameter(f"there is no page {page!r}; the pages are {', '.join(sorted(pages))}")
     return pages[page].read_text(encoding="utf-8")
 
 
-def manual_page(program: Sections, name: str) -> str:
+def manual_page(program: click.Group, name: str) -> str:
     """The manual page of a group of commands, from their help texts. The format is that of man(7), groff_char(7)."""
     context = click.Context(program, info_name=name)
-    paragraphs = _paragraphs(program)
+    summary = first_sentence(program).rstrip(".")
     lines = [
         f'.TH {name.upper()} 1 "" "smegmesh {__version__}" "User Commands"',
         ".SH NAME",
-        f"{_escaped(name)} \\- {_escaped(_first_sentence(paragraphs[0]))}",
+        f"{_escaped(name)} \\- {_escaped(summary[:1].lower() + summary[1:])}",
         ".SH SYNOPSIS",
         f".B {_escaped(name)}",
         "[\\fIOPTIONS\\fR] \\fICOMMAND\\fR [\\fIARGUMENTS\\fR]",
         ".SH DESCRIPTION",
     ]
-    lines += _separated(paragraphs)
+    lines += _paragraph_lines(_paragraphs(program))
     lines.append(".SH COMMANDS")
-    for command_name in (each for _, names in program.in_sections(program.commands) for each in names):
-        command = program.commands[command_name]
+    for command_name, command in subcommands(program).items():
         lines += _command_lines(command, click.Context(command, info_name=command_name, parent=context), command_name)
     lines += [".SH OPTIONS OF EVERY COMMAND", "They can come before or after the command."]
     for option in program.params:
@@ -104,10 +104,10 @@ def _command_lines(command: click.Command, context: click.Context, name: str) ->
             yield from _command_lines(inner, inner_context, f"{name} {inner_name}")
         return
     arguments = [p.make_metavar(context) for p in command.params if isinstance(p, click.Argument)]
-    own = [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED and not p.hidden]
+    own = [p for p in command.params if isinstance(p, click.Option) and p.name not in _SHARED_OPTIONS and not p.hidden]
     options = " [\\fIOPTIONS\\fR]" if own else ""
     yield f".SS {_escaped(' '.join([name, *arguments]))}{options}"
-    yield from _separated(_paragraphs(command))
+    yield from _paragraph_lines(_paragraphs(command))
     for option in own:
         yield from _option_lines(option, context)
 
@@ -119,7 +119,7 @@ def _option_lines(option: click.Parameter, context: click.Context) -> Iterator[s
         yield from (".TP", f"\\fB{_escaped(names)}\\fR", _escaped(" ".join(help_text.split())) or "\\&")
 
 
-def _separated(paragraphs: list[str]) -> Iterator[str]:
+def _paragraph_lines(paragraphs: list[str]) -> Iterator[str]:
     for number, paragraph in enumerate(paragraphs):
         yield from ([".PP"] if number else [])
         yield _escaped(paragraph) or "\\&"
@@ -128,11 +128,6 @@ def _separated(paragraphs: list[str]) -> Iterator[str]:
 def _paragraphs(command: click.Command) -> list[str]:
     text = inspect.cleandoc(command.help or "")
     return [" ".join(part.split()) for part in re.split(r"\n\s*\n", text)] or [""]
-
-
-def _first_sentence(text: str) -> str:
-    sentence = text.split(". ")[0].rstrip(".")
-    return sentence[:1].lower() + sentence[1:]
 
 
 def _escaped(text: str) -> str:

@@ -6,7 +6,7 @@ import os
 import re
 
 _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
-_JOINED = re.compile(r"( && | \|\| )")
+_SHELL_OPERATOR = re.compile(r"( && | \|\| )")
 _NEED_ROOT = {
     "apt", "chmod", "chown", "date", "firewall-cmd", "install", "ip", "ip6tables", "ip6tables-legacy", "iptables",
     "iptables-legacy", "journalctl", "mkdir", "modprobe", "mv", "nft", "rm", "ss", "sysctl", "systemctl",
@@ -14,12 +14,12 @@ _NEED_ROOT = {
 }  # fmt: skip
 """Programs that need root privileges for what the messages of smegmesh propose."""
 _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli service")
-"""Commands that only root can run. Other commands of smeg-cli need the same privileges as this one has."""
+"""Commands that only root can run. Other commands of smeg-cli get `sudo` if the running one had it."""
 
 
 def with_sudo(command: str) -> str:
     """The command with `sudo` where this user needs it. It may be several commands, joined by `&&` or `||`."""
-    parts = _JOINED.split(command)
+    parts = _SHELL_OPERATOR.split(command)
     plain = [part.removeprefix("sudo ") for part in parts]
     return "".join(f"sudo {each}" if _needs_sudo(each) else each for each in plain)
 
@@ -33,7 +33,8 @@ def with_sudo_in_text(text: str) -> str:
 
 
 def _needs_sudo(command: str) -> bool:
-    is_root, by_sudo = os.geteuid() == 0, "SUDO_USER" in os.environ
+    is_root = os.geteuid() == 0
+    by_sudo = "SUDO_USER" in os.environ
     if is_root and not by_sudo:
         # sudo may not be installed.
         return False

@@ -1,4 +1,7 @@
-"""Prints tables: drawn by rich on a terminal, and as plain aligned columns in a pipe.
+"""Prints tables, fields and messages, and formats the values in the daemon's answers.
+
+Tables are drawn by rich on a terminal, and as plain aligned columns in a pipe. A missing value is shown as `-`, because
+the daemon may be of another release.
 
 Text from other nodes, such as their names, is printed with all control characters escaped. Otherwise a member could
 control the terminals of others.
@@ -10,6 +13,7 @@ import os
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
+from math import isfinite
 from shutil import get_terminal_size
 from typing import Any, TextIO
 
@@ -22,6 +26,7 @@ from smeg.dns_labels import readable
 ID_SHOWN = 12
 """The characters of an id that are shown. The daemon accepts any unique prefix of an id."""
 _GAP = 2
+"""blanks between two columns."""
 UNBROKEN_COLUMN = "ADDRESS"
 """The column whose cells are never broken, because people copy them. Others are wrapped instead."""
 _MAX_WRAPPED_ROWS = 200
@@ -59,11 +64,12 @@ def coloured(text: str, colour: str, err: bool = False) -> str:
 
 
 def print_labelled(label: str, text: str, colour: str, err: bool = False) -> None:
-    """Print `label: text`. Further lines of the text are aligned below the first one. Commands in the text are in
-    backticks."""
-    shown, blank = coloured(label, colour, err), " " * len(label)
-    for number, line in enumerate(with_sudo_in_text(text).split("\n")):
-        click.echo(f"{blank if number else shown}: {clean(line)}", err=err)
+    """Print `label: text`. Further lines of the text are aligned below the first one. Commands in backticks get
+    `sudo` if this user needs it."""
+    first, *others = with_sudo_in_text(text).split("\n")
+    click.echo(f"{coloured(label, colour, err)}: {clean(first)}", err=err)
+    for line in others:
+        click.echo(f"{' ' * len(label)}: {clean(line)}", err=err)
 
 
 def uses_colour(stream: TextIO | None = None) -> bool:
@@ -95,6 +101,10 @@ def object_of(result: Row, name: str) -> Row:
     return value if isinstance(value, dict) else {}
 
 
+def short_id(row: Row, name: str) -> str:
+    return cell_text(row, name)[:ID_SHOWN]
+
+
 def names_of(rows: Iterable[Row]) -> str:
     return ", ".join(cell_text(row, "name") for row in rows)
 
@@ -107,7 +117,7 @@ def local_time(at: object) -> str:
 
 
 def show_rows(rows: Iterable[Row], columns: Mapping[str, Cell], optional: Sequence[str] = ()) -> None:
-    """Print a table with a line for each row. `columns` says for each heading what is below it. `optional` is as in
+    """Print a table with a line for each row. `columns` has the cell for each heading. `optional` is as in
     `show_table`."""
     cells = list(columns.values())
     table = [[cell_text(row, cell) if isinstance(cell, str) else cell(row) for cell in cells] for row in rows]
@@ -123,7 +133,7 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
     cells = [[clean(cell) for cell in row] for row in rows]
     if sys.stdout.isatty() and len(cells) <= _MAX_WRAPPED_ROWS:
         width = get_terminal_size().columns
-        _draw(*_fitting(columns, cells, optional, width), width)
+        _draw(*_fitting_columns(columns, cells, optional, width), width)
         return
     lines = [list(columns), *([cell or "-" for cell in row] for row in cells)]
     widths = [max(len(line[index]) for line in lines) for index in range(len(columns))]
@@ -142,7 +152,7 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
         click.echo(f"{label.ljust(width)} {shown}".rstrip())
 
 
-def _fitting(
+def _fitting_columns(
     columns: Sequence[str], cells: list[list[str]], optional: Sequence[str], width: int
 ) -> tuple[list[str], list[list[str]]]:
     """The columns that fit into `width` characters, with gaps of `_GAP` characters."""
@@ -155,7 +165,7 @@ def _fitting(
     return [columns[index] for index in kept], [[row[index] for index in kept] for row in cells]
 
 
-def _unbroken(columns: Sequence[str], cells: list[list[str]], width: int) -> list[bool]:
+def _unbroken_columns(columns: Sequence[str], cells: list[list[str]], width: int) -> list[bool]:
     """For each column, whether its cells are never wrapped. This is the case for addresses, and for other columns of
     single words if the table fits when the rest is wrapped between words."""
     texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
@@ -167,15 +177,52 @@ def _unbroken(columns: Sequence[str], cells: list[list[str]], width: int) -> lis
 
 
 def _draw(columns: Sequence[str], cells: list[list[str]], width: int) -> None:
-    # Slow to import, and not needed in a pipe.
+    # Only a terminal needs rich, and loading it would slow down every script.
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
 
     table = Table(box=None, pad_edge=False, padding=(0, _GAP, 0, 0), header_style="bold")
-    for column, unbroken in zip(columns, _unbroken(columns, cells, width), strict=True):
+    for column, unbroken in zip(columns, _unbroken_columns(columns, cells, width), strict=True):
         table.add_column(column, overflow="fold", no_wrap=unbroken)
     for row in cells:
         # rich would interpret markup in plain strings, but not in a `Text`.
         table.add_row(*(Text(cell, style=_STATE_COLOURS.get(cell, "")) for cell in row))
     Console(width=width).print(table)
+
+
+def ago(value: object) -> str:
+    """An age in seconds as text."""
+    return "-" if value is None else f"{duration_text(value)} ago"
+
+
+def duration_text(value: object) -> str:
+    """A duration in seconds as text, in its two largest units."""
+    if not isinstance(value, int | float) or not isfinite(value):
+        return "-"
+    left = int(value)
+    parts = []
+    for unit, length in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
+        count, left = divmod(left, length)
+        if count:
+            parts.append(f"{count}{unit}")
+    return " ".join(parts[:2]) or "0s"
+
+
+def size_text(value: object) -> str:
+    """A number of bytes as text, with a binary unit."""
+    if not isinstance(value, int | float) or not isfinite(value):
+        return "-"
+    if value < 1024:
+        return f"{value:.0f} B"
+    number = value / 1024
+    for unit in ("KiB", "MiB", "GiB"):
+        if number < 1024:
+            return f"{number:.1f} {unit}"
+        number /= 1024
+    return f"{number:.1f} TiB"
+
+
+def labelled_fields(result: Row, *names: str) -> list[tuple[str, str]]:
+    """These fields of an answer, in the form that `show_fields` takes."""
+    return [(name, cell_text(result, name)) for name in names]

@@ -1,4 +1,9 @@
-"""`smeg-cli up`: starts smeg-node, creates or joins a mesh, and tests it. It can be run again at any time."""
+"""`smeg-cli up`: starts smeg-node, creates or joins a mesh, and tests it. It can be run again at any time.
+
+The steps are: write the options into the configuration (`config_update.py`); start the daemon (`daemon_process.py`);
+join with the invitation (`joining.py`), or else find or create a mesh; ping some members; and print a code for the next
+machine (`inviting.py`), with the commands that open the firewall (`doctor.py`).
+"""
 
 from __future__ import annotations
 
@@ -8,31 +13,33 @@ import os
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import Any
 
 import click
 
 from smeg.cli.config_update import update_config
 from smeg.cli.configuring import configured
 from smeg.cli.connectivity import MAX_PINGED, ping_all
+from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.doctor import active_firewall, closed_ports
 from smeg.cli.inviting import may_belong_to_code, new_code, private_address_note
 from smeg.cli.joining import JOIN_TIMEOUT, invited_by, join_arguments, read_invitation, report_clock
+from smeg.cli.new_mesh import create_mesh
 from smeg.cli.parameters import eviction_message, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.polling import poll_for
 from smeg.cli.program import UNHEALTHY, report, with_settings
-from smeg.cli.service import check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.settings import CliSettings
-from smeg.cli.sharing import start_ipv4
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import ID_SHOWN, clean, rows_of
+from smeg.dns_labels import spelt
+from smeg.documents.tokens import read_token
 from smeg.edges.serving.control_group import VIEWERS
+from smeg.edges.system.underlay import local_addresses, resolve
 from smeg.errors import LocalError, SmegError
+from smeg.local.codes import Code
 from smeg.public_addresses import is_public
-
-if TYPE_CHECKING:
-    from smeg.local.codes import Code
 
 _DEFAULT_MESH = "home"
 """The default name of a new mesh."""
@@ -40,10 +47,11 @@ _TIMEOUT = 30.0
 """seconds to wait for the mesh to start, and again for the first answer to a ping."""
 _OTHERS_TIMEOUT = 5.0
 """seconds to wait for the other members after the first one has answered."""
-_FIRST_PING_TIMEOUT, _MAX_PING_TIMEOUT = 1.0, 4.0
-"""seconds to wait for an echo reply, at first and at most. Each round waits twice as long, because the connection may
-be slow."""
+_FIRST_PING_TIMEOUT = 1.0
+"""seconds to wait for an echo reply. Each further round waits twice as long, because the connection may be slow."""
+_MAX_PING_TIMEOUT = 4.0
 _NAMES_TIMEOUT = 5.0
+"""seconds to wait until the names of members resolve."""
 _HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
 
 
@@ -68,47 +76,35 @@ def up(settings: CliSettings, invitation: str | None, mesh: str | None, name: st
     """
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
-    invited = None if invitation is None else read_invitation(invitation)
+    code_or_token = None if invitation is None else read_invitation(invitation)
     values = {key: value for key, value in (("name", name), ("role", role)) if value is not None}
     service = _start_daemon(settings, values)
-    request, known = (None, None) if invited is None else _redeem(settings, invited)
-    left = _leave_empty(settings, request["token"]) if request is not None else []
-    found = _join(settings, request) if request is not None else _find_or_create_mesh(settings, mesh or known)
+    if code_or_token is None:
+        membership = _find_or_create_mesh(settings, None if mesh is None else spelt(mesh))
+    else:
+        membership = _join(settings, code_or_token)
+    mesh_id = str(membership["mesh"]["id"])
+    has_joined = membership.get("did") == "joined"
     try:
-        reached, silent = _ping_members(settings, str(found["mesh"]["id"]), found.get("did") == "joined")
+        reached, silent = _ping_members(settings, mesh_id, others_exist=has_joined)
     except LocalError as error:
         if error.problem.code == "unknown-mesh":
             _check_not_evicted(settings)
         raise
-    _await_names(reached, str(found["mesh"]["name"]))
+    _await_names(reached, str(membership["mesh"]["name"]))
     result = {
-        **found,
+        **membership,
         **service,
         "reached": reached,
         "silent": silent,
-        **_next_steps(settings, str(found["mesh"]["id"])),
+        **_next_steps(settings, mesh_id),
+        "namesake": _name_conflict(settings),
+        "left": membership.get("left", []),
+        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
+        "viewer": _user_needing_sudo(),
     }
-    result["namesake"] = _name_conflict(settings)
-    result["left"] = left
-    result["alone"] = _other_empty_meshes(settings, found["mesh"]["id"]) if found.get("did") == "joined" else []
-    result["viewer"] = _user_needing_sudo()
     settings.show(result, _show_result)
     return UNHEALTHY if silent and not reached else 0
-
-
-def _redeem(settings: CliSettings, invitation: str | Code) -> tuple[dict[str, str] | None, str | None]:
-    """The arguments of a request to join. If the code was used on this machine before, returns the name of the mesh
-    that it led to instead."""
-    try:
-        return join_arguments(settings.ask, invitation), None
-    except LocalError as error:
-        if isinstance(invitation, str) or error.problem.code not in ("code-over", "code-unanswered"):
-            raise
-        with suppress(SmegError):
-            for mesh in _active_meshes(settings, None):
-                if invited_by(invitation, rows_of(settings.ask("members", {"mesh": mesh["id"]}), "members")):
-                    return None, str(mesh["name"])
-        raise
 
 
 def _start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
@@ -133,10 +129,8 @@ def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     Such a mesh has the same name as the one to join, and this node is its only member. It has no devices, and no valid
     tokens except those behind short codes.
     """
-    # Slow to import.
-    from smeg.documents.tokens import read_token
-
-    wanted, left = read_token(token), []
+    wanted = read_token(token)
+    left = []
     for mesh in rows_of(settings.ask("list-meshes", {}), "meshes"):
         reference = {"mesh": mesh["id"]}
         if mesh["id"] == wanted.mesh or mesh.get("name") != wanted.name or mesh.get("members") != 1:
@@ -148,7 +142,16 @@ def _leave_empty(settings: CliSettings, token: str) -> list[dict[str, Any]]:
     return left
 
 
-def _join(settings: CliSettings, request: Mapping[str, str]) -> dict[str, Any]:
+def _join(settings: CliSettings, invitation: str | Code) -> dict[str, Any]:
+    """Join a mesh. If this machine has joined with the same code before, returns that mesh instead."""
+    try:
+        request = join_arguments(settings.ask, invitation)
+    except LocalError as error:
+        is_used_code = error.problem.code in ("code-over", "code-unanswered")
+        if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
+            return _find_or_create_mesh(settings, name)
+        raise
+    left = _leave_empty(settings, request["token"])
     for _ in poll_for(_TIMEOUT):
         try:
             answer = settings.ask("join-mesh", request, JOIN_TIMEOUT)
@@ -158,31 +161,39 @@ def _join(settings: CliSettings, request: Mapping[str, str]) -> dict[str, Any]:
                 raise
             not_ready = error
         else:
-            report_clock(str(request["token"]))
-            return {"did": "joined", **answer}
+            report_clock(request["token"])
+            return {"did": "joined", **answer, "left": left}
     raise not_ready
+
+
+def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
+    """The name of this node's mesh in which a member has created a code, if there is one."""
+    with suppress(SmegError):
+        for mesh in _active_meshes(settings, None):
+            if invited_by(code, rows_of(settings.ask("members", {"mesh": mesh["id"]}), "members")):
+                return str(mesh["name"])
+    return None
 
 
 def _find_or_create_mesh(settings: CliSettings, name: str | None) -> dict[str, Any]:
     """The mesh of this name, or any mesh if `name` is None. Creates one if there is none."""
-    known = _active_meshes(settings, name)
-    if not known:
+    meshes = _active_meshes(settings, name)
+    if not meshes:
         if name is None:
             # Someone who runs the command again after an eviction expects the old mesh, not a new one.
             _check_not_evicted(settings)
-        created = settings.ask("new-mesh", {"name": name or _DEFAULT_MESH}, JOIN_TIMEOUT)
-        start_ipv4(settings.ask, created)
+        created = create_mesh(partial(settings.ask, timeout=JOIN_TIMEOUT), name or _DEFAULT_MESH)
         return {"did": "made", **created}
-    mesh = known[0]
+    mesh = meshes[0]
     reference = {"name": mesh.get("name"), "id": mesh.get("id")}
     return {"mesh": reference, "address": mesh.get("address"), "interface": mesh.get("interface"), "already": True}
 
 
 def _check_not_evicted(settings: CliSettings) -> None:
     """Raise `LocalError` if this node was evicted from a mesh."""
-    if why := eviction_message(settings):
+    if reason := eviction_message(settings):
         hint = "ask an admin for a code, or create a mesh of your own with `smeg-cli up --mesh NAME`"
-        raise LocalError("evicted", why, hint)
+        raise LocalError("evicted", reason, hint)
 
 
 def _active_meshes(settings: CliSettings, name: str | None) -> list[dict[str, Any]]:
@@ -209,9 +220,13 @@ def _name_conflict(settings: CliSettings) -> str:
 
 
 def _ping_members(settings: CliSettings, mesh: str, others_exist: bool) -> tuple[list[str], list[str]]:
-    """Ping some members. Returns the names of those that answer, and of those that do not."""
+    """Ping some members. Returns the names of those that answer, and of those that do not.
+
+    With `others_exist`, this also waits while the daemon does not know any other member yet.
+    """
     reached: list[str] = []
-    timeout, others_deadline = _FIRST_PING_TIMEOUT, math.inf
+    timeout = _FIRST_PING_TIMEOUT
+    others_deadline = math.inf
     for _ in poll_for(_TIMEOUT):
         others = _other_members(settings, mesh)
         if not others and not others_exist:
@@ -243,9 +258,6 @@ def _await_names(members: list[str], mesh: str) -> None:
 
 
 def _resolves(name: str) -> bool:
-    # Slow to import.
-    from smeg.edges.system.underlay import resolve
-
     with suppress(LocalError):
         return bool(resolve(name, 1, _FIRST_PING_TIMEOUT))
     return False
@@ -266,9 +278,6 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
 def _has_public_address() -> bool:
     """Whether machines on the internet may be able to connect to this one. Only the first address counts: home networks
     often have public IPv6 addresses behind a router that blocks connections."""
-    # Slow to import.
-    from smeg.edges.system.underlay import local_addresses
-
     return any(map(is_public, local_addresses()[:1]))
 
 
@@ -305,7 +314,7 @@ def _show_result(result: Mapping[str, Any]) -> None:
         leave = f"smeg-cli leave-mesh {mesh_id[:ID_SHOWN]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
     if not result["at_boot"]:
-        report("hint", "smeg-node will not start at boot on this machine: run this command again after every boot")
+        report("hint", NOT_AT_BOOT)
     if result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
         firewall, how_to_persist = active_firewall(result["closed"])

@@ -1,7 +1,7 @@
 """`smeg-cli watch`: prints events as they happen, one on each line.
 
-It regularly asks the daemon for new events. So the daemon does not need to keep track of watchers, and none of them can
-block it. If the daemon is restarted, this waits for it.
+The command polls the daemon, so the daemon keeps no list of watchers, and none can block it. While the daemon restarts,
+the command waits.
 """
 
 from __future__ import annotations
@@ -43,7 +43,8 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
     problem. With --json, each event is one line of JSON.
     """
     arguments: dict[str, Any] = {"mesh": mesh, "last": last}
-    shown, was_gone = 0, False
+    shown = 0
+    was_gone = False
     while True:
         try:
             answer = settings.ask("events", arguments)

@@ -1,20 +1,29 @@
-"""A real `smeg-api` on a free port of loopback, connected to a real or a canned daemon, and the requests that tests
-send to it."""
+"""The API on a free port of loopback, in front of a real or a canned daemon, and the requests that tests send."""
 
 from __future__ import annotations
 
 import http.client
 import json
+import logging
 import os
 import re
+import secrets
 import signal
 import subprocess
 import sys
+import threading
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from logging.handlers import BufferingHandler
 from pathlib import Path
 from typing import Any
 
+from smeg.api.app import make_app
+from smeg.api.daemon import Daemon
+from smeg.api.guard import AccessPolicy, Guard
+from smeg.api.main import known_hosts, local_names
+from smeg.api.serving import listen, make_server
+from smeg.documents.keys import Secret
 from tests.loopback import PROGRAMS, TRACEBACK
 from tests.nodes import PATIENCE, wait_for
 
@@ -32,20 +41,10 @@ main()
 """
 
 
-IMPATIENT = """
-import smeg.api.main, smeg.api.serving
-smeg.api.serving.IDLE_SECONDS = 0.2
-smeg.api.main.main()
-"""
-"""`smeg-api` with a short timeout for idle connections."""
-
-
 class Service:
-    def __init__(self, folder: Path, port: int, log: Path) -> None:
-        self.folder = folder
+    def __init__(self, port: int, token: str) -> None:
         self.port = port
-        self.log = log
-        self.token = (folder / "api.token").read_text().strip()
+        self.token = token
 
     @property
     def url(self) -> str:
@@ -80,29 +79,48 @@ class Service:
 
 
 @contextmanager
-def api_service(
-    folder: Path, socket: Path, *argv: str, user: tuple[int, int] | None = None, script: str = ""
-) -> Iterator[Service]:
-    """Runs `smeg-api` until the block ends, and checks that it has written no traceback. `user` is a user ID and a
-    group ID. If it is None, they are those of this process. `script` is run instead of the program."""
+def api_service(socket: Path) -> Iterator[Service]:
+    """Serves the API in a thread until the block ends, and checks that it has logged no exception. This saves the start
+    of a process, which takes over a second."""
+    token = secrets.token_urlsafe(32)
+    log, logger = BufferingHandler(capacity=10_000), logging.getLogger("uvicorn.error")
+    with listen("127.0.0.1", 0) as listening:
+        port = listening.getsockname()[1]
+        policy = AccessPolicy(known_hosts("127.0.0.1", port, ()), Secret(token.encode()), local_names("127.0.0.1"))
+        server = make_server(Guard(make_app(Daemon(socket, 10 * PATIENCE)), policy))
+        thread = threading.Thread(target=server.run, args=([listening],))
+        logger.addHandler(log)
+        thread.start()
+        try:
+            yield Service(port, token)
+        finally:
+            server.should_exit = True
+            thread.join()
+            logger.removeHandler(log)
+    assert not [log.format(record) for record in log.buffer if record.exc_info]
+
+
+@contextmanager
+def api_program(folder: Path, socket: Path, user: tuple[int, int] | None = None) -> Iterator[Service]:
+    """Runs `smeg-api` until the block ends, and checks that it has written no traceback. The files `api.token` and
+    `api.log` are in `folder`. `user` is a user ID and a group ID, by default those of this process."""
     folder.mkdir(exist_ok=True)
     log = folder / "api.log"
-    token = str(folder / "api.token")
+    token = folder / "api.token"
     program = [str(PROGRAMS / "smeg-api")] if user is None else [sys.executable, "-c", AS_ANOTHER, *map(str, user)]
-    program = [sys.executable, "-c", script] if script else program
-    command = [*program, "--socket", str(socket), "--port", "0", "--token-file", token, *argv]
+    command = [*program, "--socket", str(socket), "--port", "0", "--token-file", str(token)]
     with log.open("wb") as out:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True)
-    found: list[int] = []
+    ports: list[int] = []
 
     def serves() -> bool:
         assert process.poll() is None, log.read_text()
-        found.extend(int(port) for port in re.findall(r"^serving: \S+:(\d+)/", log.read_text(), re.MULTILINE))
-        return bool(found)
+        ports.extend(int(port) for port in re.findall(r"^serving: \S+:(\d+)/", log.read_text(), re.MULTILINE))
+        return bool(ports)
 
     try:
         wait_for("smeg-api serves", serves, 20)
-        yield Service(folder, found[0], log)
+        yield Service(ports[0], token.read_text().strip())
         process.terminate()
         assert process.wait(20 * PATIENCE) in (0, -signal.SIGTERM)
         assert TRACEBACK not in log.read_text(), log.read_text()

@@ -16,7 +16,8 @@ import pytest
 from smeg.api import query
 from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
-from tests.api.api_service import Service, api_service
+from tests.api.api_service import Service, api_program, api_service
+from tests.canned_daemon import canned_daemon
 from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
@@ -36,15 +37,16 @@ def daemons(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
 
 
 @pytest.fixture(scope="module")
-def api(daemons: list[Daemon], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
-    with api_service(tmp_path_factory.mktemp("service"), daemons[0].socket) as service:
+def api(daemons: list[Daemon]) -> Iterator[Service]:
+    """The API of the first daemon. It is the real program, so that tests can read its log."""
+    with api_program(daemons[0].folder, daemons[0].socket) as service:
         yield service
 
 
 @pytest.fixture(scope="module")
-def second(daemons: list[Daemon], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
+def second(daemons: list[Daemon]) -> Iterator[Service]:
     """The API of the second daemon."""
-    with api_service(tmp_path_factory.mktemp("second"), daemons[1].socket) as service:
+    with api_service(daemons[1].socket) as service:
         yield service
 
 
@@ -101,8 +103,8 @@ def test_the_graph_comes_as_a_picture(api: Service) -> None:
 def test_alias_description_and_services_can_be_changed(api: Service, daemons: list[Daemon]) -> None:
     assert api.ask("PUT", f"{MESH}/alias", {"alias": "web"})[1]["alias"] == "web"
     assert api.ask("PUT", f"{MESH}/description", {"description": "a shop"})[1]["description"] == "a shop"
-    said = api.ask("PUT", f"{MESH}/services/http", {"port": 80, "text": ["path=/"]})[1]
-    assert said["services"] == [{"name": "http", "port": 80, "protocol": "tcp", "text": ["path=/"]}]
+    card = api.ask("PUT", f"{MESH}/services/http", {"port": 80, "text": ["path=/"]})[1]
+    assert card["services"] == [{"name": "http", "port": 80, "protocol": "tcp", "text": ["path=/"]}]
     wait_for("the others know", lambda: daemons[1].members("paris")["d0"]["alias"] == "web", 10)
     assert api.get(f"{MESH}/convergence?wait=20")["converged"]
     assert daemons[2].members("paris")["d0"]["description"] == "a shop"
@@ -162,7 +164,7 @@ def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list
     assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone"})
     status, answer = api.ask("DELETE", f"{MESH}/devices/phone")
     assert (status, answer["error"]["code"]) == (404, "unknown-static")
-    assert "PrivateKey" not in api.log.read_text() + daemons[0].log()
+    assert "PrivateKey" not in (daemons[0].folder / "api.log").read_text() + daemons[0].log()
 
 
 def test_a_phone_behind_another_node_is_evicted(api: Service, daemons: list[Daemon], tmp_path: Path) -> None:
@@ -210,12 +212,12 @@ def test_events_are_streamed_and_none_is_missed(api: Service) -> None:
     assert {"mesh-known", "mesh-ended"} <= {event["kind"] for event in later}
     connection.close()
     again = api.connect()
-    place = {**with_token, "Last-Event-ID": f"{before['run']}:{before['next'] - 1}"}
-    again.request("GET", "/api/v2/events/stream", headers=place)
+    resuming = {**with_token, "Last-Event-ID": f"{before['run']}:{before['next'] - 1}"}
+    again.request("GET", "/api/v2/events/stream", headers=resuming)
     stream = again.getresponse()
-    told = [_next(stream) for _ in range(len(later) + 1)][1:]
-    assert [json.loads(event["data"]) for event in told] == later
-    assert told[0]["id"] == f"{before['run']}:{later[0]['number']}"
+    received = [_next(stream) for _ in range(len(later) + 1)][1:]
+    assert [json.loads(event["data"]) for event in received] == later
+    assert received[0]["id"] == f"{before['run']}:{later[0]['number']}"
     again.close()
 
 
@@ -299,16 +301,28 @@ def test_no_token_is_ever_repeated_or_logged(api: Service, daemons: list[Daemon]
         status, answer = api.ask(method, path, content)
         assert 400 <= status < 500
         assert token[10:50] not in json.dumps(answer)
-    assert token[10:50] not in api.log.read_text()
-    assert api.token not in api.log.read_text()
+    assert token[10:50] not in (daemons[0].folder / "api.log").read_text()
+    assert api.token not in (daemons[0].folder / "api.log").read_text()
 
 
 def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) -> None:
-    with daemon_factory() as make, api_service(tmp_path / "api", tmp_path / "d" / "run" / "control.sock") as api:
+    socket = tmp_path / "run" / "control.sock"
+    with api_service(socket) as api:
         status, answer = api.ask("GET", "/api/v2/status")
         assert (status, answer["error"]["code"]) == (503, "daemon-not-running")
-        make(tmp_path / "d").start()
-        assert api.get("/api/v2/status")["name"] == "d"
+        with canned_daemon(socket) as daemon:
+            daemon.answers["status"] = {"name": "d"}
+            assert api.get("/api/v2/status") == {"name": "d"}
+
+
+def test_a_phone_searches_in_the_configured_dns_zone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    config = tmp_path / "node.yaml"
+    config.write_text("dnsZone: office\n")
+    monkeypatch.setattr("smeg.cli.configuring.default_config_file", lambda: config)
+    with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
+        daemon.answers = {"plan": {"mesh": {"name": "paris"}}, "add-static": {"mesh": {"name": "paris"}}}
+        _, phone = api.ask("POST", f"{MESH}/devices", {"name": "phone", "dns": ["fd00::1"]})
+    assert "DNS = fd00::1, paris.office\n" in phone["configuration"]
 
 
 def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one(tmp_path: Path) -> None:

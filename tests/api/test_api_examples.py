@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from smeg.api.app import make_app
-from smeg.api.daemon import Daemon as Asked
+from smeg.api.daemon import Daemon
 from smeg.api.main import main
-from tests.api.api_service import api_service
+from tests.api.api_service import api_program
 from tests.loopback import daemon_factory
 from tests.nodes import PATIENCE
 
@@ -28,9 +28,9 @@ def test_the_examples_with_curl_do_what_they_say(tmp_path: Path) -> None:
     with daemon_factory() as make:
         daemon = make(tmp_path / "web")
         daemon.start()
-        with api_service(tmp_path / "api", daemon.socket) as api:
+        with api_program(tmp_path / "api", daemon.socket) as api:
             script = script.replace("http://localhost:51880", f"http://localhost:{api.port}")
-            script = script.replace("/var/lib/smeg-api/token", str(api.folder / "api.token"))
+            script = script.replace("/var/lib/smeg-api/token", str(tmp_path / "api" / "api.token"))
             done = subprocess.run(
                 ["sh", "-c", script], cwd=tmp_path, capture_output=True, text=True, timeout=90 * PATIENCE, check=False
             )
@@ -42,7 +42,7 @@ def test_the_examples_with_curl_do_what_they_say(tmp_path: Path) -> None:
 
 
 def test_every_operation_and_every_option_is_in_the_documentation() -> None:
-    described = make_app(Asked(Path("/nowhere"))).openapi()
+    described = make_app(Daemon(Path("/nowhere"))).openapi()
     shown = re.sub(r"\?[^`,]*", "", PAGE + (DOCS / "predecessor.md").read_text())
     for path, operations in described["paths"].items():
         tail = path.removeprefix("/api/v2")

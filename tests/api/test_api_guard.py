@@ -17,16 +17,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 from starlette.datastructures import Headers
 
-from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, Bucket, check_body, check_request
+from smeg.api.guard import MAX_BODY, REJECTED_BURST, AccessPolicy, check_body, check_request
 from smeg.api.main import known_hosts, local_names
 from smeg.api.serving import MAX_CONNECTIONS
 from smeg.documents.keys import Secret
-from tests.api.api_service import IMPATIENT, Service, api_service
+from tests.api.api_service import Service, api_program, api_service
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.nodes import PATIENCE
 
 TOKEN = "t" * 43
-RULES = AccessPolicy(
+POLICY = AccessPolicy(
     known_hosts("127.0.0.1", 51880, ("mesh.example",)), Secret(TOKEN.encode()), local_names("127.0.0.1")
 )
 GOOD = [("host", "localhost:51880"), ("authorization", f"Bearer {TOKEN}")]
@@ -36,7 +36,7 @@ NOBODY = 65534
 
 def verdict(headers: list[tuple[str, str]], path: str = PATH) -> str:
     raw = [(name.encode(), value.encode("latin-1")) for name, value in headers]
-    refused = check_request(RULES, path, Headers(raw=raw))
+    refused = check_request(POLICY, path, Headers(raw=raw))
     return refused.problem.code if refused is not None else "passes"
 
 
@@ -84,10 +84,10 @@ def test_a_browsers_request_from_another_site_is_refused(site: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "said", ["", "Bearer", f"Basic {TOKEN}", f"Bearer {TOKEN[:-1]}", f"Bearer {TOKEN}x", TOKEN, f"Bearer {TOKEN}, x"]
+    "header", ["", "Bearer", f"Basic {TOKEN}", f"Bearer {TOKEN[:-1]}", f"Bearer {TOKEN}x", TOKEN, f"Bearer {TOKEN}, x"]
 )
-def test_anything_but_the_token_is_refused(said: str) -> None:
-    assert verdict([*without("authorization"), ("authorization", said)]) == "no-token"
+def test_anything_but_the_token_is_refused(header: str) -> None:
+    assert verdict([*without("authorization"), ("authorization", header)]) == "no-token"
 
 
 def test_two_tokens_or_none_are_refused_and_the_page_needs_none() -> None:
@@ -104,26 +104,15 @@ def test_no_other_text_is_the_token(text: str) -> None:
 
 
 def test_only_json_of_a_bounded_size_is_read() -> None:
-    def said(kind: str, size: int) -> int:
+    def status_for(kind: str, size: int) -> int:
         refused = check_body("POST", Headers({"content-type": kind} if kind else {}), size)
         return refused.status if refused is not None else 200
 
-    assert said("application/json", MAX_BODY) == 200
-    assert said("application/json; charset=utf-8", 1) == 200
-    assert said("application/json", MAX_BODY + 1) == 413
+    assert status_for("application/json", MAX_BODY) == 200
+    assert status_for("application/json; charset=utf-8", 1) == 200
+    assert status_for("application/json", MAX_BODY + 1) == 413
     for kind in ("", "text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "application/jsonp"):
-        assert said(kind, 1) == 415
-
-
-@given(st.lists(st.floats(0, 5), min_size=1, max_size=60))
-def test_a_bucket_never_gives_more_than_its_burst_and_its_rate(steps: list[float]) -> None:
-    bucket, now, given_ = Bucket(2.0, 5), 0.0, 0
-    for step in steps:
-        now += step
-        wait = bucket.take(now)
-        given_ += wait == 0
-        assert given_ <= 5 + 2.0 * now + 1e-6
-        assert wait <= 0.5
+        assert status_for(kind, 1) == 415
 
 
 @pytest.fixture(scope="module")
@@ -135,8 +124,8 @@ def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
 
 
 @pytest.fixture(scope="module")
-def api(daemon: CannedDaemon, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
-    with api_service(tmp_path_factory.mktemp("service"), daemon.path) as service:
+def api(daemon: CannedDaemon) -> Iterator[Service]:
+    with api_service(daemon.path) as service:
         yield service
 
 
@@ -171,7 +160,7 @@ def test_a_body_without_a_length_is_cut_off_where_it_is_too_long(api: Service) -
     connection.close()
 
 
-def test_every_answer_tells_browsers_to_keep_and_embed_nothing(api: Service) -> None:
+def test_every_answer_forbids_browsers_to_cache_and_embed_it(api: Service) -> None:
     for path in ("/", PATH, "/nowhere", "/api/nowhere"):
         _, headers, _ = api.send("GET", path, headers={"Authorization": f"Bearer {api.token}"})
         assert headers["cache-control"] == "no-store"
@@ -190,8 +179,8 @@ def test_there_is_no_preflight_that_could_succeed(api: Service) -> None:
     assert not any(name.startswith("access-control") for name in headers)
 
 
-def test_wrong_tokens_are_rate_limited_without_slowing_the_right_one(tmp_path: Path, daemon: CannedDaemon) -> None:
-    with api_service(tmp_path, daemon.path) as api:
+def test_wrong_tokens_are_rate_limited_without_slowing_the_right_one(daemon: CannedDaemon) -> None:
+    with api_service(daemon.path) as api:
         statuses = [
             api.send("GET", PATH, headers={"Authorization": "Bearer guess"})[0] for _ in range(REJECTED_BURST * 3)
         ]
@@ -209,8 +198,11 @@ def test_invalid_http_and_overlong_headers_are_refused(api: Service) -> None:
     assert api.get(PATH) == {"meshes": []}
 
 
-def test_a_connection_without_a_complete_request_is_closed(tmp_path: Path, daemon: CannedDaemon) -> None:
-    with api_service(tmp_path, daemon.path, script=IMPATIENT) as api:
+def test_a_connection_without_a_complete_request_is_closed(
+    daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("smeg.api.serving.IDLE_SECONDS", 0.2)
+    with api_service(daemon.path) as api:
         silent = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
         half = socket.create_connection(("127.0.0.1", api.port), timeout=60 * PATIENCE)
         with silent, half:
@@ -239,9 +231,9 @@ def test_it_runs_as_a_user_who_has_nothing_but_the_control_group(daemon: CannedD
         os.chown(own, NOBODY, group.gr_gid)
         with canned_daemon(open_folder / "run" / "control.sock", group.gr_name) as canned:
             canned.answers.update(daemon.answers)
-            with api_service(own, canned.path, user=(NOBODY, group.gr_gid)) as api:
+            with api_program(own, canned.path, user=(NOBODY, group.gr_gid)) as api:
                 assert api.get(PATH) == {"meshes": []}
                 assert (own / "api.token").stat().st_uid == NOBODY
-            with api_service(own, canned.path, user=(NOBODY, NOBODY)) as api:
+            with api_program(own, canned.path, user=(NOBODY, NOBODY)) as api:
                 status, answer = api.ask("GET", PATH)
                 assert (status, answer["error"]["code"]) == (503, "no-permission")

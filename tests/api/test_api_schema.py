@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 import schemathesis
 from hypothesis import HealthCheck, given, settings
-from hypothesis import strategies as st
 from schemathesis import GenerationMode
 from schemathesis.checks import CHECKS as REGISTERED
 from schemathesis.config import SchemathesisConfig
@@ -28,8 +27,8 @@ from tests.loopback import daemon_factory
 pytestmark = pytest.mark.slow
 EXAMPLES = 4
 """requests of each kind for each operation."""
-ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "stream", "use"}
-BY_MEANING = {
+TESTED_ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "stream", "use"}
+OWN_SYNTAX = {
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
     "invite", "join_mesh", "new_mesh", "old_create", "old_join", "put_alias", "put_description", "query",
     "remove_admin", "revoke", "set_service", "share", "unshare",
@@ -40,12 +39,12 @@ in these."""
 # This includes 413: a text that is longer than its schema allows may make the whole body too long.
 REJECTED = {"expected-statuses": ["4xx", "5xx"]}
 CONFIG = SchemathesisConfig.from_dict({"checks": {"negative_data_rejection": REJECTED}})
-DESCRIBED = schemathesis.openapi.from_dict(make_app(Daemon(Path("/nowhere"))).openapi(), config=CONFIG)
+SCHEMA = schemathesis.openapi.from_dict(make_app(Daemon(Path("/nowhere"))).openapi(), config=CONFIG)
 CHECKS = {check.__name__: check for check in REGISTERED.get_all()}
 OPERATIONS = {
     operation.definition.raw["operationId"]: operation
-    for operation in (result.ok() for result in DESCRIBED.get_all_operations() if isinstance(result, Ok))
-    if operation.definition.raw["operationId"] not in ELSEWHERE
+    for operation in (result.ok() for result in SCHEMA.get_all_operations() if isinstance(result, Ok))
+    if operation.definition.raw["operationId"] not in TESTED_ELSEWHERE
 }
 
 
@@ -56,24 +55,36 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
         daemon = make(folder / "d0")
         daemon.start()
         daemon.ask("new-mesh", name="paris")
-        with api_service(folder / "api", daemon.socket) as service:
+        with api_service(daemon.socket) as service:
             yield service
 
 
-@pytest.mark.parametrize("mode", [GenerationMode.POSITIVE, GenerationMode.NEGATIVE], ids=["meant", "not meant"])
-@pytest.mark.parametrize("name", sorted(OPERATIONS))
+def inputs(name: str) -> str:
+    """The description of the parameters and the body of an operation."""
+    described = OPERATIONS[name].definition.raw
+    return repr([described.get("parameters"), described.get("requestBody")])
+
+
+ONE_FOR_EACH_INPUT = sorted({inputs(name): name for name in sorted(OPERATIONS)}.values())
+"""An invalid request is rejected before its operation runs, so one of the operations with equal inputs is enough."""
+
+
+@pytest.mark.parametrize(
+    ("name", "mode"),
+    [pytest.param(name, GenerationMode.POSITIVE, id=f"{name}-valid") for name in sorted(OPERATIONS)]
+    + [pytest.param(name, GenerationMode.NEGATIVE, id=f"{name}-invalid") for name in ONE_FOR_EACH_INPUT],
+)
 def test_every_answer_is_as_described(name: str, mode: GenerationMode, api: Service) -> None:
     operation = OPERATIONS[name]
     # Many wrong tokens in a short time lead to another answer, so `ignored_auth` is left out. A schema cannot describe
     # every limit, so `positive_data_acceptance` is left out for some operations.
-    excluded = [CHECKS["ignored_auth"], *([CHECKS["positive_data_acceptance"]] if name in BY_MEANING else [])]
+    excluded = [CHECKS["ignored_auth"], *([CHECKS["positive_data_acceptance"]] if name in OWN_SYNTAX else [])]
 
     @settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck), derandomize=True,
               database=None)  # fmt: skip
-    @given(st.data())
-    def asked(data: st.DataObject) -> None:
-        case: Any = data.draw(operation.as_strategy(generation_mode=mode))
+    @given(operation.as_strategy(generation_mode=mode))
+    def send(case: Any) -> None:
         token = {"Authorization": f"Bearer {api.token}"}
         case.call_and_validate(base_url=api.url, headers=token, excluded_checks=excluded)
 
-    asked()
+    send()

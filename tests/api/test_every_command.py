@@ -17,6 +17,7 @@ import smeg
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.cli.main import main
+from smeg.cli.sections import subcommands
 
 DOCS = Path(__file__).parents[2] / "docs"
 ROWS = [re.split(r"(?<!\\) \| ", line.strip("| ")) for line in (DOCS / "api.md").read_text().splitlines()]
@@ -61,7 +62,7 @@ ELSEWHERE = {
 
 def commands(command: click.Command, path: str = "") -> Iterator[tuple[str, click.Command]]:
     if isinstance(command, click.Group):
-        for name, inner in command.commands.items():
+        for name, inner in subcommands(command).items():
             yield from commands(inner, f"{path} {name}".strip())
     else:
         yield path, command

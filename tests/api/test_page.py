@@ -40,8 +40,8 @@ def daemon(tmp_path_factory: pytest.TempPathFactory) -> Iterator[CannedDaemon]:
 
 
 @pytest.fixture(scope="module")
-def api(daemon: CannedDaemon, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Service]:
-    with api_service(tmp_path_factory.mktemp("api"), daemon.path) as service:
+def api(daemon: CannedDaemon) -> Iterator[Service]:
+    with api_service(daemon.path) as service:
         yield service
 
 
@@ -83,7 +83,7 @@ def until(page: Page, condition: str) -> None:
 def test_without_the_token_it_asks_for_it_and_takes_only_the_right_one(browser: Browser, tmp_path: Path) -> None:
     with canned_daemon(tmp_path / "run" / "control.sock") as daemon:
         alone().serve(daemon)
-        with api_service(tmp_path / "api", daemon.path) as api:
+        with api_service(daemon.path) as api:
             page = browser.new_page()
             page.goto(api.url)
             page.get_by_label("Token").fill("x" * 43)
@@ -234,7 +234,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, tmp_path: Path) -> Non
         own, other = make(tmp_path / "own"), make(tmp_path / "other")
         own.start()
         other.start()
-        with api_service(tmp_path / "api", own.socket) as api, opened(browser, api) as page:
+        with api_service(own.socket) as api, opened(browser, api) as page:
             page.get_by_role("button", name="Create a mesh").click()
             page.get_by_label("Name").fill("paris")
             page.get_by_role("button", name="Create", exact=True).click()

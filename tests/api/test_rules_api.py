@@ -36,9 +36,9 @@ def team(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Service
         is_admin = lambda: any(row["self"] for row in made[1].ask("admin-list", mesh="paris")["admins"])  # noqa: E731
         wait_for("bo is an admin", is_admin, 20)
         with (
-            api_service(folder / "ada-api", made[0].socket) as ada,
-            api_service(folder / "bo-api", made[1].socket) as bo,
-            api_service(folder / "cy-api", made[2].socket) as cy,
+            api_service(made[0].socket) as ada,
+            api_service(made[1].socket) as bo,
+            api_service(made[2].socket) as cy,
         ):
             yield {"ada": ada, "bo": bo, "cy": cy}
 

@@ -59,7 +59,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(browser: Browser, 
         form_mesh("paris", ada, cy)
         ada.ask("admin-add", mesh="paris", node="cy")
         rules = lambda: ada.ask("rules", mesh="paris")["text"]  # noqa: E731
-        with api_service(tmp_path / "api", ada.socket) as api, opened(browser, api) as page:
+        with api_service(ada.socket) as api, opened(browser, api) as page:
             page.get_by_text("No rules. All members reach everything.").wait_for()
             assert "{from: all}" in text_of(page).input_value()
             text_of(page).fill(WRONG)
@@ -99,7 +99,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(browser: Browser, 
             page.get_by_text("Version 4 by ada").wait_for()
 
             ada.ask("admin-remove", mesh="paris", node="cy")
-            with api_service(tmp_path / "cy-api", cy.socket) as other, opened(browser, other) as seen:
+            with api_service(cy.socket) as other, opened(browser, other) as seen:
                 wait_for("cy sees the rules", lambda: "# version: 4" in text_of(seen).input_value(), 20)
                 press(seen, "Remove")
                 press(seen, "Remove")

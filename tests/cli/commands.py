@@ -13,14 +13,16 @@ from typing import Any
 from click.testing import CliRunner, Result
 
 from smeg.cli.main import main
+from smeg.cli.sections import subcommands
 from tests.canned_daemon import CannedDaemon
 
 ROOT = Path(__file__).parents[2]
+ALL_COMMANDS = subcommands(main)
 LONG = 60.0
 """seconds. A test that passes never waits so long."""
 STEP = {"mesh": "paris", "from": "here", "to": "bridge", "rule": "the only path"}
 WHY = {"destination": "fd00::7", "name": "", "reached": True, "steps": [STEP], "problem": ""}
-WAY = {
+ROUTE = {
     "mesh": "paris",
     "prefix": "fd01::/64",
     "via": "bridge",

@@ -11,19 +11,23 @@ import signal
 import subprocess
 import sys
 import tempfile
+from importlib import import_module
 from pathlib import Path
+from pkgutil import iter_modules
 
+import click
 import orjson
 import pytest
 from click.testing import CliRunner
 
+import smeg.cli
 from smeg import __version__
 from smeg.answers.dashboard import STATES
 from smeg.cli.main import main
-from smeg.cli.sections import first_sentence
+from smeg.cli.sections import first_sentence, subcommands
 from smeg.errors import Problem
 from tests.canned_daemon import CannedDaemon
-from tests.cli.commands import LONG, ROOT, STATUS, TOKEN, process, run
+from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
 
 NOBODY = 65534
 SLOW = (
@@ -34,6 +38,7 @@ SLOW = (
     "pykka",
     "smeg.config.configuration",
     "smeg.answers.graph",
+    "smeg.cli.up",
     "pyroute2",
     "rich",
     "smeg.documents.keys",
@@ -43,13 +48,17 @@ SLOW = (
 )
 
 
-def test_the_help_has_every_command_under_a_heading_and_its_whole_sentence() -> None:
-    shown = CliRunner().invoke(main, ["--help"], terminal_width=80).stdout
-    for name, command in main.commands.items():
-        assert f"  {name} " in shown
-        assert first_sentence(command) in " ".join(shown.split())
-    assert "Other commands" not in shown
-    assert "..." not in shown.partition("Get started:")[2]
+def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help() -> None:
+    shown = " ".join(CliRunner().invoke(main, ["--help"], terminal_width=80).stdout.split())
+    for name, command in ALL_COMMANDS.items():
+        assert f" {name} {first_sentence(command)}" in shown
+
+
+def test_every_command_in_the_folder_is_in_the_table_or_in_a_group() -> None:
+    modules = [import_module(each.name) for each in iter_modules(smeg.cli.__path__, "smeg.cli.")]
+    defined = {each for module in modules for each in vars(module).values() if isinstance(each, click.Command)}
+    groups = [each for each in defined if isinstance(each, click.Group)]
+    assert defined == {main, *(command for group in groups for command in subcommands(group).values())}
 
 
 def test_the_version_is_printed_without_a_daemon() -> None:
@@ -151,16 +160,16 @@ def test_a_user_at_a_terminal_can_stop_the_removal_of_the_last_admin(daemon: Can
     try:
         with process(daemon.path, "leave-mesh", "paris", setup=pause, stdin=end, start_new_session=True) as leaving:
             assert leaving.stderr is not None
-            said = b""
-            while b"Ctrl-C" not in said:
-                said += leaving.stderr.read(1) or pytest.fail(f"no warning: {said!r}")
+            warning = b""
+            while b"Ctrl-C" not in warning:
+                warning += leaving.stderr.read(1) or pytest.fail(f"no warning: {warning!r}")
             if stopped:
                 leaving.send_signal(signal.SIGINT)
             leaving.communicate(timeout=LONG)
     finally:
         os.close(end)
         os.close(terminal)
-    assert b"the only admin" in said
+    assert b"the only admin" in warning
     assert (leaving.returncode != 0) is stopped
     assert (daemon.asked[-1].name != "leave-mesh") is stopped
 
@@ -235,7 +244,7 @@ def test_wrong_usage_is_status_2_and_the_daemon_is_not_asked(daemon: CannedDaemo
     assert orjson.loads(result.stdout)["error"]["code"] == "usage"
 
 
-@pytest.mark.parametrize("command", [[], *([name] for name in main.commands)])
+@pytest.mark.parametrize("command", [[], *([name] for name in ALL_COMMANDS)])
 def test_help_is_there_for_every_command_without_a_daemon(command: list[str], path: Path) -> None:
     result = CliRunner().invoke(main, ["--socket", str(path), *command, "--help"])
     assert result.exit_code == 0
@@ -243,9 +252,10 @@ def test_help_is_there_for_every_command_without_a_daemon(command: list[str], pa
 
 
 @pytest.mark.parametrize(
-    ("word", "meant"), [("start", "up"), ("phone", "export --static NAME --qr"), ("help", "--help")]
+    ("word", "meant"),
+    [("start", "up"), ("phone", "export --static NAME --qr"), ("help", "--help"), ("docter", "doctor")],
 )
-def test_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> None:
+def test_typos_and_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> None:
     result = CliRunner().invoke(main, [word])
     assert (result.exit_code, result.stderr.count(f"Did you mean '{meant}'?")) == (2, 1)
     assert CliRunner().invoke(main, [*meant.split(), "--help"]).exit_code == 0
@@ -254,9 +264,8 @@ def test_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> N
 def test_the_documentation_lists_exactly_the_commands() -> None:
     document = (ROOT / "docs" / "command-line.md").read_text()
     table = document.split("| Command |")[1].split("\n\n")[0]
-    in_help = [name for _, names in main.in_sections(main.commands) for name in names]
     # Some commands have a row for each way to use them.
-    assert list(dict.fromkeys(re.findall(r"^\| `([a-z0-9-]+)", table, re.MULTILINE))) == in_help
+    assert list(dict.fromkeys(re.findall(r"^\| `([a-z0-9-]+)", table, re.MULTILINE))) == list(ALL_COMMANDS)
 
 
 @pytest.mark.parametrize("typed", ["members x", "members x --json", "bogus", "join-mesh /nonexistent/token", "watch"])
@@ -290,14 +299,12 @@ def test_an_interrupt_ends_quietly(daemon: CannedDaemon) -> None:
     assert (asking.returncode, out, err.strip()) == (130, b"", b"")
 
 
-@pytest.mark.parametrize("flags", [[], ["--json"]])
-@pytest.mark.parametrize("command", ["status", "members"])
-def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, command: str, flags: list[str]) -> None:
+@pytest.mark.parametrize("typed", ["status", "status --json", "members paris --json"])
+def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, typed: str) -> None:
     daemon.answers = {"status": STATUS}
     reading, writing = os.pipe()
     os.close(reading)
-    arguments = [command] if command == "status" else [command, "paris"]
-    with process(daemon.path, *arguments, *flags, stdout=writing) as asking:
+    with process(daemon.path, *typed.split(), stdout=writing) as asking:
         os.close(writing)
         _, err = asking.communicate(timeout=LONG)
     assert asking.returncode == 1
@@ -305,13 +312,16 @@ def test_a_pipe_that_nobody_reads_ends_quietly(daemon: CannedDaemon, command: st
     assert b"BrokenPipe" not in err
 
 
-def test_nothing_slow_is_imported_for_a_command(daemon: CannedDaemon) -> None:
-    daemon.answers["status"] = STATUS
-    script = "import sys\nfrom smeg.cli.main import main\ntry: main()\nfinally: print(*sorted(sys.modules))"
-    command = [sys.executable, "-c", script, "--socket", str(daemon.path), "status"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LONG, check=True)
-    assert "healthy" in done.stdout
-    assert not set(SLOW) & set(done.stdout.splitlines()[-1].split())
+@pytest.mark.parametrize("typed", ["status", "members paris", "--help"])
+def test_the_most_frequent_commands_import_nothing_slow(daemon: CannedDaemon, typed: str) -> None:
+    daemon.answers = {"status": STATUS, "members": {"members": [MEMBER]}}
+    setup = "import atexit, sys; atexit.register(lambda: print(*sys.modules))"
+    with process(daemon.path, *typed.split(), setup=setup) as running:
+        out, _ = running.communicate(timeout=LONG)
+    imported = set(out.decode().splitlines()[-1].split())
+    assert running.returncode == 0
+    assert "smeg.cli.main" in imported
+    assert not imported & set(SLOW)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody else")
@@ -319,7 +329,7 @@ def test_a_user_asks_the_daemon_in_its_own_runtime_folder() -> None:
     script = """
 import os, sys
 from pathlib import Path
-from smeg.cli.program import default_socket
+from smeg.cli.settings import default_socket
 os.setuid(int(sys.argv[1]))
 print(default_socket())
 """

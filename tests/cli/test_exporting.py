@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from smeg.device.wg_quick import wg_quick
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
 from tests.canned_daemon import CannedDaemon
-from tests.typed import typed
+from tests.cli.commands import run
 
 KEY = Secret(bytes(range(32)))
 PEER = {"name": "lyon", "public_key": "PEER=", "endpoint": "[2001:db8::1]:51820", "allowed_ips": ["fd00::2/128"],
@@ -85,31 +85,30 @@ def config(tmp_path: Path) -> Path:
 def test_the_private_key_is_left_out_unless_it_is_asked_for(daemon: CannedDaemon, config: Path) -> None:
     secret = wireguard_text(KEY.reveal())
     for flags in ([], ["--json"]):
-        shown = typed(daemon, "export", "paris", "--config", str(config), *flags)
+        shown = run(daemon, "export", "paris", "--config", str(config), *flags)
         assert shown.exit_code == 0
         assert secret not in shown.output
     assert (
-        f"PrivateKey = {secret}"
-        in typed(daemon, "export", "paris", "--with-private-key", "--config", str(config)).stdout
+        f"PrivateKey = {secret}" in run(daemon, "export", "paris", "--with-private-key", "--config", str(config)).stdout
     )
 
 
 def test_the_file_is_new_and_private(daemon: CannedDaemon, config: Path, tmp_path: Path) -> None:
     file = tmp_path / "paris.conf"
     arguments = ["export", "paris", "--with-private-key", "--config", str(config), "--output", str(file)]
-    result = typed(daemon, *arguments)
+    result = run(daemon, *arguments)
     assert result.exit_code == 0, result.stderr
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     assert wireguard_text(KEY.reveal()) in file.read_text()
     assert wireguard_text(KEY.reveal()) not in result.output
-    assert typed(daemon, *arguments).exit_code == 1
+    assert run(daemon, *arguments).exit_code == 1
 
 
 def test_a_key_that_is_not_the_interfaces_or_not_there_is_refused(daemon: CannedDaemon, config: Path) -> None:
     arguments = ["export", "paris", "--with-private-key", "--config", str(config)]
     daemon.answers["plan"] = {**PLAN, "public_key": "OTHER="}
-    assert "does not belong to this interface" in typed(daemon, *arguments).stderr
+    assert "does not belong to this interface" in run(daemon, *arguments).stderr
     for mesh in ("nosuch", "../abcd"):
         daemon.answers["plan"] = {**PLAN, "mesh": {"id": mesh}}
-        result = typed(daemon, *arguments)
+        result = run(daemon, *arguments)
         assert (result.exit_code, result.stdout) == (1, "")

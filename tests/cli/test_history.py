@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
-from click.testing import CliRunner
 
-from smeg.cli.main import main
-from tests.canned_daemon import canned_daemon
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import run
 
 ENTRY = {
     "at": 1766500000,
@@ -22,17 +19,18 @@ ENTRY = {
 
 
 @pytest.mark.parametrize(
-    ("missing", "listed", "status", "said"),
+    ("missing", "listed", "status", "message"),
     [(0, 0, 0, "no admin has listed"), (0, 1766500300, 0, "nothing is missing"), (2, 1766500300, 3, "2 entries are")],
 )
 def test_history_shows_signers_and_missing_entries(
-    tmp_path: Path, missing: int, listed: int, status: int, said: str
+    daemon: CannedDaemon, missing: int, listed: int, status: int, message: str
 ) -> None:
-    with canned_daemon(tmp_path / "run" / "control.sock") as daemon:
-        daemon.answers["history"] = {"mesh": "a2b3", "entries": [ENTRY], "missing": missing, "listed": listed}
-        done = CliRunner().invoke(main, ["--socket", str(daemon.path), "history", "home"])
+    daemon.answers["history"] = {"mesh": "a2b3", "entries": [ENTRY], "missing": missing, "listed": listed}
+    done = run(daemon, "history", "home")
     assert done.exit_code == status
     assert all(word in done.stdout for word in ("evicted", "tokyo", "paris", "stolen"))
-    assert said in done.stderr
-    refused = CliRunner().invoke(main, ["history", "--verify", __file__, "--export", "x"])
-    assert refused.exit_code == 2
+    assert message in done.stderr
+
+
+def test_verify_and_export_exclude_each_other(daemon: CannedDaemon) -> None:
+    assert run(daemon, "history", "--verify", __file__, "--export", "x").exit_code == 2

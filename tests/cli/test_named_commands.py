@@ -42,9 +42,11 @@ def mistake(program: str, words: list[str]) -> str:
             del names[: 1 if getattr(flag, "is_flag", False) else 2]
         if not names or not re.fullmatch(r"[a-z][a-z-]*", names[0]):
             return ""
-        if names[0] not in command.commands:
-            return f"no command {names[0]}"
-        command = command.commands[names.pop(0)]
+        name = names.pop(0)
+        inner = command.get_command(click.Context(command), name)
+        if inner is None:
+            return f"no command {name}"
+        command = inner
     options = {name for each in command.params for name in (*each.opts, *each.secondary_opts)} | {"--help", "--version"}
     unknown = [name for name in names if re.match(r"--\w", name) and name.partition("=")[0] not in options]
     return f"{command.name} has no {' '.join(unknown)}" if unknown else ""

@@ -1,14 +1,13 @@
-"""A node that is in only one mesh need not be told which mesh a command is about. Commands that name the mesh work as
-before."""
+"""MESH can be left out if the node is in only one mesh."""
 
 from __future__ import annotations
 
 import click
 import pytest
-from click.testing import CliRunner, Result
+from click.testing import Result
 
-from smeg.cli.main import main
 from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import ALL_COMMANDS, run
 
 MORE = {
     "cancel-token": ["k3n5dzyt"],
@@ -26,7 +25,7 @@ MORE = {
 """The arguments that some commands need besides MESH."""
 COMMANDS = [
     name
-    for name, command in main.commands.items()
+    for name, command in ALL_COMMANDS.items()
     if any(isinstance(each, click.Argument) and each.name == "mesh" for each in command.params)
     and name not in ("routes", "status", "watch")
 ]
@@ -36,7 +35,7 @@ COMMANDS = [
 def asked(daemon: CannedDaemon, command: str, *arguments: str) -> tuple[Result, list[object]]:
     """The result of a command, and the meshes that it asked the daemon about."""
     daemon.asked.clear()
-    result = CliRunner().invoke(main, ["--socket", str(daemon.path), command, *arguments])
+    result = run(daemon, command, *arguments)
     return result, [each.arguments["mesh"] for each in daemon.asked if "mesh" in each.arguments]
 
 

@@ -12,12 +12,11 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from smeg.cli.main import main
 from smeg.cli.old_names import ARGUMENTS, GONE, modernised
 from smeg.cli.queries import search
 from smeg.errors import LocalError, Problem
 from tests.canned_daemon import CannedDaemon
-from tests.typed import typed
+from tests.cli.commands import ALL_COMMANDS, run
 
 MEMBERS: list[dict[str, Any]] = [
     {"name": "one", "role": "peer", "state": "alive", "address": "fd00::1", "wireguard": "KEY1", "endpoints": ["a:1"]},
@@ -32,22 +31,22 @@ def daemon(daemon: CannedDaemon) -> CannedDaemon:
 
 
 def test_a_query_prints_its_result_as_json(daemon: CannedDaemon) -> None:
-    result = typed(daemon, "query-mesh", "paris", "[?state=='alive'].name")
+    result = run(daemon, "query-mesh", "paris", "[?state=='alive'].name")
     assert (result.exit_code, orjson.loads(result.stdout)) == (0, ["one"])
     assert daemon.last() == {"mesh": "paris"}
-    assert orjson.loads(typed(daemon, "query-mesh", "paris", "length(@)").stdout) == 2
+    assert orjson.loads(run(daemon, "query-mesh", "paris", "length(@)").stdout) == 2
 
 
 def test_a_query_may_be_shown_as_a_table_or_as_yaml(daemon: CannedDaemon) -> None:
     query = "[].{name: name, endpoints: endpoints}"
-    assert typed(daemon, "query-mesh", "paris", query, "--format", "table").stdout.splitlines()[1].split() == [
+    assert run(daemon, "query-mesh", "paris", query, "--format", "table").stdout.splitlines()[1].split() == [
         "one",
         "a:1",
     ]
-    shown = typed(daemon, "query-mesh", "paris", query, "--format=yaml").stdout
+    shown = run(daemon, "query-mesh", "paris", query, "--format=yaml").stdout
     assert yaml.safe_load(shown)[0] == {"name": "one", "endpoints": ["a:1"]}
     assert (
-        typed(daemon, "query-mesh", "paris", "[].[name, state]", "--format", "table").stdout
+        run(daemon, "query-mesh", "paris", "[].[name, state]", "--format", "table").stdout
         == "one  alive\ntwo  pruned\n"
     )
 
@@ -110,7 +109,7 @@ def test_current_command_lines_are_not_translated(words: str) -> None:
     ],
 )
 def test_a_removed_option_names_its_replacement(daemon: CannedDaemon, old: str, where: str) -> None:
-    result = typed(daemon, *old.split())
+    result = run(daemon, *old.split())
     assert (result.exit_code, daemon.asked) == (2, [])
     assert where in result.stderr
     assert f"`smeg-cli {old.split()[0]} --help`" in result.stderr
@@ -133,16 +132,16 @@ def test_every_result_may_be_yaml(daemon: CannedDaemon, command: str) -> None:
     answer = {"own": ["words", {"no": "2001:db8::1", "yes": None}]}
     daemon.answers[command.split()[0]] = answer
     for words in (["--format", "yaml", *command.split()], [*command.split(), "--format=yaml"]):
-        assert yaml.safe_load(typed(daemon, *words).stdout) == answer
+        assert yaml.safe_load(run(daemon, *words).stdout) == answer
 
 
 def test_an_error_is_in_the_format_that_was_asked_for(daemon: CannedDaemon) -> None:
     daemon.answers["members"] = Problem("unknown-mesh", "no mesh is called x", "see list-meshes")
-    shown = typed(daemon, "members", "x", "--format", "yaml").stdout
+    shown = run(daemon, "members", "x", "--format", "yaml").stdout
     assert yaml.safe_load(shown)["error"]["code"] == "unknown-mesh"
-    assert orjson.loads(typed(daemon, "members", "x", "--format=json").stdout)["error"]["code"] == "unknown-mesh"
-    assert typed(daemon, "members", "x", "--format", "table").stdout == ""
+    assert orjson.loads(run(daemon, "members", "x", "--format=json").stdout)["error"]["code"] == "unknown-mesh"
+    assert run(daemon, "members", "x", "--format", "table").stdout == ""
 
 
 def test_old_names_do_not_show() -> None:
-    assert "get-mesh" not in main.commands
+    assert "get-mesh" not in ALL_COMMANDS

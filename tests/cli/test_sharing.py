@@ -2,24 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from smeg.cli import sharing
+from smeg.cli.network_parameters import mesh_range
 from smeg.errors import Problem
-from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.typed import typed
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import run
 
 OFFICE = "192.168.1.0/24"
-
-
-@pytest.fixture
-def daemon(tmp_path: Path) -> Iterator[CannedDaemon]:
-    with canned_daemon(tmp_path / "control.sock") as made:
-        yield made
 
 
 def answer(daemon: CannedDaemon, may: bool, *shares: dict[str, Any]) -> None:
@@ -44,7 +37,7 @@ def asked(daemon: CannedDaemon, name: str) -> list[dict[str, Any]]:
 @pytest.mark.parametrize("written", [OFFICE, "192.168.1.7/24", " 192.168.1.0/24 "])
 def test_a_network_is_shared_under_the_name_of_the_node(daemon: CannedDaemon, written: str) -> None:
     answer(daemon, True, row("a", "paris"))
-    result = typed(daemon, "share", written)
+    result = run(daemon, "share", written)
     assert result.exit_code == 0
     assert asked(daemon, "share") == [{"network": OFFICE, "site": "paris", "translated": True, "range": ""}]
     assert "10.9.130.0/24" in result.stderr
@@ -53,81 +46,81 @@ def test_a_network_is_shared_under_the_name_of_the_node(daemon: CannedDaemon, wr
 
 def test_a_network_gets_other_addresses_unless_they_lead_elsewhere(daemon: CannedDaemon) -> None:
     answer(daemon, False, row("b", "oslo"), row("a", "paris"))
-    assert "10.9.130.0/24 already leads to" in typed(daemon, "share", OFFICE, "--as", "10.9.130.0/24").stderr
+    assert "10.9.130.0/24 already leads to" in run(daemon, "share", OFFICE, "--as", "10.9.130.0/24").stderr
     daemon.answers["grant"] = Problem("no-admin-key", "this node is no admin")
-    result = typed(daemon, "share", OFFICE, "--as", "10.9.131.0/24")
+    result = run(daemon, "share", OFFICE, "--as", "10.9.131.0/24")
     assert f"--prefix {OFFICE} --prefix 10.9.131.0/24" in result.stderr
     answer(daemon, True, row("a", "paris"))
-    assert typed(daemon, "share", OFFICE, "--as", "10.9.131.0/24").exit_code == 0
+    assert run(daemon, "share", OFFICE, "--as", "10.9.131.0/24").exit_code == 0
     assert asked(daemon, "share")[0]["range"] == "10.9.131.0/24"
 
 
-def test_an_admin_allows_it_itself_and_others_are_told_what_an_admin_has_to_run(daemon: CannedDaemon) -> None:
+def test_an_admin_allows_it_itself_and_others_learn_what_an_admin_has_to_run(daemon: CannedDaemon) -> None:
     answer(daemon, False, row("a", "paris"))
     daemon.answers["grant"] = Problem("no-admin-key", "this node is no admin")
-    result = typed(daemon, "share", OFFICE)
+    result = run(daemon, "share", OFFICE)
     assert result.exit_code == 1
     assert f"smeg-cli grant home {'a' * 12} --prefix {OFFICE}" in result.stderr
     assert asked(daemon, "share") == []
     daemon.answers["grant"] = {}
-    assert typed(daemon, "share", OFFICE).exit_code == 0
+    assert run(daemon, "share", OFFICE).exit_code == 0
 
 
 def test_ipv4_is_asked_for_only_where_others_would_listen(daemon: CannedDaemon) -> None:
     answer(daemon, False)
     daemon.answers["ipv4"] = {}
-    assert typed(daemon, "ipv4", "on").exit_code == 1
+    assert run(daemon, "ipv4", "on").exit_code == 1
     assert asked(daemon, "ipv4") == []
-    assert typed(daemon, "ipv4", "off").exit_code == 0
+    assert run(daemon, "ipv4", "off").exit_code == 0
     answer(daemon, True)
-    assert typed(daemon, "ipv4", "on").exit_code == 0
+    assert run(daemon, "ipv4", "on").exit_code == 0
     assert asked(daemon, "ipv4") == [{"on": False}, {"on": True}]
 
 
 def test_an_admin_signs_the_network_for_the_whole_mesh(daemon: CannedDaemon) -> None:
     answer(daemon, True)
-    assert typed(daemon, "ipv4", "on", "--range", "10.20.0.0/16").exit_code == 1, "it is no admin"
+    assert run(daemon, "ipv4", "on", "--range", "10.20.0.0/16").exit_code == 1, "it is no admin"
     daemon.answers["ipv4"] = {}
     daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
     daemon.answers["set-ipv4"] = lambda asked: {"range": asked["range"] or "10.7.0.0/16"}
-    assert "10.7.0.0/16" in typed(daemon, "ipv4", "on").stderr
+    assert "10.7.0.0/16" in run(daemon, "ipv4", "on").stderr
     assert asked(daemon, "ipv4") == []
     for command in (("ipv4", "home", "on", "--range"), ("new-mesh", "home", "--ipv4")):
-        assert typed(daemon, *command, "10.20.0.0/16").exit_code == 0
+        assert run(daemon, *command, "10.20.0.0/16").exit_code == 0
         assert asked(daemon, "set-ipv4")[-1]["range"] == "10.20.0.0/16"
-        assert typed(daemon, *command, "100.64.0.0/16").exit_code == 2
-    assert typed(daemon, "ipv4", "off").exit_code == 0
+        assert run(daemon, *command, "100.64.0.0/16").exit_code == 2
+    assert run(daemon, "ipv4", "off").exit_code == 0
     assert asked(daemon, "set-ipv4")[-1]["range"] == "none"
 
 
 def test_a_new_mesh_has_ipv4_unless_it_is_made_without(daemon: CannedDaemon) -> None:
     daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
     daemon.answers["set-ipv4"] = lambda asked: {"range": asked["range"]}
-    assert typed(daemon, "new-mesh", "home", "--ipv4", "none").exit_code == 0
+    assert run(daemon, "new-mesh", "home", "--ipv4", "none").exit_code == 0
     assert asked(daemon, "set-ipv4") == []
-    assert typed(daemon, "new-mesh", "home").exit_code == 0
+    assert run(daemon, "new-mesh", "home").exit_code == 0
     (signed,) = asked(daemon, "set-ipv4")
-    assert sharing.mesh_range(signed["range"]) == signed["range"]
+    assert mesh_range(signed["range"]) == signed["range"]
 
 
 def test_an_older_daemon_makes_a_mesh_without_ipv4(daemon: CannedDaemon) -> None:
     daemon.answers["new-mesh"] = {"mesh": {"name": "home", "id": "home-id"}}
-    assert typed(daemon, "new-mesh", "home").exit_code == 0
-    assert typed(daemon, "new-mesh", "home", "--ipv4", "10.20.0.0/16").exit_code == 1
+    assert run(daemon, "new-mesh", "home").exit_code == 0
+    assert run(daemon, "new-mesh", "home", "--ipv4", "10.20.0.0/16").exit_code == 1
 
 
 def test_a_site_is_a_dns_label_however_it_is_written(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("a", "xn--zrich-kva"))
-    assert typed(daemon, "share", OFFICE, "--site", "Zürich").exit_code == 0
+    assert run(daemon, "share", OFFICE, "--site", "Zürich").exit_code == 0
     assert asked(daemon, "share")[0]["site"] == "xn--zrich-kva"
 
 
 def test_two_nodes_of_one_name_have_to_say_whether_they_are_at_one_site(daemon: CannedDaemon) -> None:
     answer(daemon, True, row("b", "paris"), row("a", "paris"))
-    result = typed(daemon, "share", OFFICE)
+    result = run(daemon, "share", OFFICE)
     assert (result.exit_code, asked(daemon, "share")) == (1, [])
     assert "--site paris" in result.stderr
-    assert typed(daemon, "share", OFFICE, "--site", "paris").exit_code == 0
+    assert run(daemon, "share", OFFICE, "--site", "paris").exit_code == 0
 
 
 def test_the_reason_is_shown_if_members_do_not_reach_the_network(daemon: CannedDaemon, monkeypatch) -> None:
@@ -135,14 +128,14 @@ def test_the_reason_is_shown_if_members_do_not_reach_the_network(daemon: CannedD
     answer(daemon, True)
     problem = {"code": "network-lost", "message": f"this host has no route to {OFFICE}", "hint": "restore the link"}
     daemon.answers["status"] = {"node": "a" * 52, "name": "paris", "problems": [problem, {**problem, "message": "no"}]}
-    result = typed(daemon, "share", OFFICE)
+    result = run(daemon, "share", OFFICE)
     assert result.exit_code == 0
     assert "no route to" in result.stderr
     assert result.stderr.count("restore the link") == 1
 
 
 def test_an_invalid_network_is_refused_with_an_example(daemon: CannedDaemon) -> None:
-    result = typed(daemon, "share", "192.168.1.0/33")
+    result = run(daemon, "share", "192.168.1.0/33")
     assert (result.exit_code, daemon.asked) == (2, [])
     assert "192.168.1.0/24" in result.stderr
 
@@ -158,5 +151,5 @@ def test_a_phone_gets_routes_to_what_is_shared_outside_the_network_of_the_mesh(d
     daemon.answers["shares"] = {"shares": [dict(zip(("network", "range", "mesh"), row, strict=True)) for row in shared]}
     daemon.answers["plan"] = {"mesh": {"name": "home"}, "ipv4": "10.7.0.0/16"}
     daemon.answers["add-static"] = {"prefix": "fd07::/64", "endpoints": ["198.51.100.1:51820"]}
-    file = typed(daemon, "export", "home", "--static", "phone").stdout
+    file = run(daemon, "export", "home", "--static", "phone").stdout
     assert "AllowedIPs = fd07::/64, 10.7.0.0/16, 172.21.0.0/16, 172.29.0.0/16\n" in file

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 
 import click
@@ -15,11 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.cli.main import main
-from smeg.cli.sections import Sections
 from smeg.cli.shells import SHELLS, manual_page
 from tests.canned_daemon import CannedDaemon
-
-ROOT = Path(__file__).parents[2]
+from tests.cli.commands import ALL_COMMANDS
 
 
 @pytest.fixture
@@ -31,16 +27,16 @@ def daemon(daemon: CannedDaemon) -> CannedDaemon:
 
 def completed(words: str, at: int, socket: Path) -> list[str]:
     """The completions that bash offers for the word at this position."""
-    environment = {**os.environ, "_SMEG_CLI_COMPLETE": "bash_complete", "COMP_CWORD": str(at),
-                   "COMP_WORDS": words.replace("SOCKET", str(socket))}  # fmt: skip
-    command = [sys.executable, "-m", "smeg.cli.main"]
-    done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, timeout=60, check=True)
-    assert done.stderr == ""
+    line = words.replace("SOCKET", str(socket))
+    environment = {"_SMEG_CLI_COMPLETE": "bash_complete", "COMP_CWORD": str(at), "COMP_WORDS": line}
+    done = CliRunner().invoke(main, env=environment, prog_name="smeg-cli")
+    assert (done.exit_code, done.stderr) == (0, "")
     return [line.partition(",")[2] for line in done.stdout.splitlines() if line]
 
 
 def test_commands_and_options_are_completed_without_a_daemon(tmp_path: Path) -> None:
     assert set(completed("smeg-cli le", 1, tmp_path)) == {"leave-mesh"}
+    assert completed("smeg-cli --js", 1, tmp_path) == ["--json"]
     assert "--state" in completed("smeg-cli members --s", 2, tmp_path)
     assert set(completed("smeg-cli config ch", 2, tmp_path)) == {"check"}
     assert completed("smeg-cli --socket SOCKET members p", 4, tmp_path / "none") == []
@@ -67,7 +63,7 @@ def test_the_script_is_one_that_the_shell_takes(shell: str, tmp_path: Path) -> N
 
 def test_the_manual_has_every_command_and_every_option() -> None:
     page = manual_page(main, "smeg-cli")
-    for name, command in main.commands.items():
+    for name, command in ALL_COMMANDS.items():
         for inner in command.commands if isinstance(command, click.Group) else [""]:
             assert f".SS {f'{name} {inner}'.strip()}".replace("-", "\\-") in page
         for option in command.params:
@@ -79,7 +75,7 @@ def test_the_manual_has_every_command_and_every_option() -> None:
 @settings(deadline=None)
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1, max_size=40))
 def test_no_help_is_taken_for_a_command_of_roff(words: str) -> None:
-    group = Sections(commands={"x": click.Command("x", help=words)}, help=words)
+    group = click.Group(commands={"x": click.Command("x", help=words)}, help=words)
     for line in manual_page(group, "p").splitlines():
         if line.startswith("."):
             assert line.split(" ")[0] in (".TH", ".SH", ".SS", ".PP", ".TP", ".B")

@@ -18,7 +18,7 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize(
-    ("script", "status", "said"),
+    ("script", "status", "message"),
     [
         ("smeg-cli config init >&-", 0, ""),
         ("smeg-cli config init >/dev/full", 1, FULL),
@@ -31,9 +31,9 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
         ("smeg-node --check --config /dev/null >&- 2>&-", 0, ""),
     ],
 )
-def test_a_stream_that_is_closed_or_full_causes_no_traceback(script: str, status: int, said: str) -> None:
+def test_a_stream_that_is_closed_or_full_causes_no_traceback(script: str, status: int, message: str) -> None:
     done = run(script)
     assert done.returncode == status, done.stderr
-    assert done.stderr.startswith(said)
+    assert done.stderr.startswith(message)
     assert "Traceback" not in done.stderr
     assert "itself failed" not in done.stderr

@@ -94,7 +94,7 @@ def test_a_token_as_an_argument_is_refused_with_the_reason_and_not_repeated(daem
 
 
 @pytest.mark.parametrize("typed", [[TOKEN], ["join-mesh", "a", TOKEN], ["status", "--timeout", TOKEN]])
-def test_a_token_in_the_wrong_place_is_not_repeated(daemon: CannedDaemon, typed: list[str]) -> None:
+def test_a_token_as_another_argument_is_not_repeated(daemon: CannedDaemon, typed: list[str]) -> None:
     result = run(daemon, "--json", *typed)
     assert result.exit_code == 2
     assert TOKEN[6:] not in result.output
@@ -120,13 +120,13 @@ def test_a_token_file_that_is_not_there_is_named(daemon: CannedDaemon, tmp_path:
     result = run(daemon, "join-mesh", str(tmp_path / "nothing"))
     assert result.exit_code == 1
     assert str(tmp_path / "nothing") in result.stderr
-    assert "7-amber-fox@" in result.stderr, "who mistypes a code hears what one looks like"
+    assert "7-amber-fox@" in result.stderr, "the hint shows an example of a code"
     assert run(daemon, "join-mesh", str(tmp_path)).exit_code == 1
 
 
 def test_a_code_is_not_used_up_where_no_daemon_can_take_its_token(path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     used: list[object] = []
-    monkeypatch.setattr("smeg.edges.serving.code_client.fetch_token", used.append)
+    monkeypatch.setattr("smeg.cli.joining.fetch_token", used.append)
     for command in ("join-mesh", "up"):
         result = CliRunner().invoke(main, ["--socket", str(path), command, "7-amber-fox@192.0.2.1"])
         assert (result.exit_code, used) == (1, [])
@@ -138,7 +138,14 @@ def test_without_a_file_and_a_terminal_there_is_nothing_to_read(daemon: CannedDa
     assert (result.exit_code, daemon.asked) == (2, [])
 
 
-def test_a_token_typed_at_a_terminal_is_not_shown(daemon: CannedDaemon) -> None:
+REAL_TOKEN = vectors("tokens.md", "token")["text"]
+QUOTED_MAIL = "".join(f"> {REAL_TOKEN[at : at + 76]}\n" for at in range(0, len(REAL_TOKEN), 76)) + "-- \nJo\n"
+
+
+@pytest.mark.parametrize(("pasted", "token"), [(f"{TOKEN}\n", TOKEN), (QUOTED_MAIL, REAL_TOKEN)], ids=["line", "mail"])
+def test_a_pasted_token_is_not_shown_and_nothing_is_left_for_the_shell(
+    daemon: CannedDaemon, pasted: str, token: str
+) -> None:
     daemon.answers["join-mesh"] = MADE
     terminal, end = pty.openpty()
     try:
@@ -148,34 +155,13 @@ def test_a_token_typed_at_a_terminal_is_not_shown(daemon: CannedDaemon) -> None:
             prompt = b""
             while not prompt.endswith(b": "):
                 prompt += joining.stderr.read(1) or pytest.fail(f"no prompt: {prompt!r}")
-            os.write(terminal, f"{TOKEN}\n".encode())
-            out, err = joining.communicate(timeout=LONG)
-        os.close(end)
-        assert joining.returncode == 0, err
-        assert daemon.last() == {"token": TOKEN}
-        assert TOKEN not in (out + err).decode() + read_terminal(terminal)
-    finally:
-        os.close(terminal)
-
-
-def test_a_token_may_be_pasted_in_many_lines_and_nothing_is_left_for_the_shell(daemon: CannedDaemon) -> None:
-    daemon.answers["join-mesh"] = MADE
-    token = vectors("tokens.md", "token")["text"]
-    lines = "".join(f"> {token[at : at + 76]}\n" for at in range(0, len(token), 76))
-    terminal, end = pty.openpty()
-    try:
-        with process(daemon.path, "join-mesh", stdin=end, start_new_session=True) as joining:
-            assert joining.stderr is not None
-            prompt = b""
-            while not prompt.endswith(b": "):
-                prompt += joining.stderr.read(1) or pytest.fail(f"no prompt: {prompt!r}")
-            os.write(terminal, f"{lines}-- \nJo\n".encode())
+            os.write(terminal, pasted.encode())
             out, err = joining.communicate(timeout=LONG)
         assert joining.returncode == 0, err
         assert daemon.last() == {"token": token}
         assert not select.select([end], [], [], 0)[0]
         os.close(end)
-        assert "smeg1" not in (out + err).decode() + read_terminal(terminal)
+        assert token[6:40] not in (out + err).decode() + read_terminal(terminal)
     finally:
         os.close(terminal)
 

@@ -13,11 +13,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.cli import views
+from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
 from smeg.decoding import legible
 from tests.canned_daemon import CannedDaemon
-from tests.cli.commands import LONG, MADE, MEMBER, STATUS, STEP, WAY, WHY, process, read_terminal, run
+from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, STEP, WHY, process, read_terminal, run
 
 
 def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) -> None:
@@ -39,7 +39,7 @@ def test_status_shows_problems_and_hides_healthy_actors(daemon: CannedDaemon) ->
     assert "EPOCH" not in shown
     assert "BACKEND" not in shown
     assert "Gossip" not in shown
-    assert "not-a-member" not in shown, "what was dropped once is no news for ever"
+    assert "not-a-member" not in shown, "dropped messages are only in the metrics"
 
 
 def test_a_table_in_a_pipe_is_aligned_columns_without_tabs(daemon: CannedDaemon) -> None:
@@ -80,37 +80,12 @@ def test_a_members_name_cannot_write_to_the_terminal(daemon: CannedDaemon) -> No
     assert remarks.count("\\x1b[2J\\u202eevil[red]\\n") == 2
 
 
-@pytest.mark.parametrize(("role", "opens"), [("peer", True), ("client", False)])
-def test_only_a_peer_has_to_open_the_port_of_another_key(daemon: CannedDaemon, role: str, opens: bool) -> None:
-    mesh = {"id": "p" * 32, "name": "paris", "address": "fd00::3", "interface": "smeg-paris-ppp", "port": 51821}
-    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "overlap": 60}
-    daemon.answers["list-meshes"] = {"meshes": [{**mesh, "role": role}]}
-    daemon.answers["members"] = {"members": []}
-    told = run(daemon, "rotate-key", "paris", "--overlap", "0s").stderr
-    assert daemon.asked[0].arguments["overlap"] == 0
-    assert "the new interface is smeg-paris-ppp" in told
-    assert ("51821" in told) is opens
-
-
-def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon) -> None:
-    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "signer": "boss"}
-    own = {"self": True, "address": "fd00::3"}
-    daemon.answers["members"] = {"members": [own, {"self": False, "former_address": "fd00::9"}]}
-    done = run(daemon, "rotate-key", "paris", "--end-old")
-    assert done.exit_code == 0
-    assert "fd00::2 has ended in paris" in done.stderr
-    daemon.answers["members"] = {"members": [{**own, "former_address": "fd00::2"}]}
-    late = run(daemon, "--timeout", "1s", "rotate-key", "paris", "--end-old")
-    assert late.exit_code == 1
-    assert "boss has not signed" in late.stderr
-
-
-def shown_at(daemon: CannedDaemon, columns: int) -> str:
-    """The output of `members` on a terminal of this width."""
+def shown_at(daemon: CannedDaemon, columns: int, command: str = "members paris") -> str:
+    """The output of a command on a terminal of this width."""
     terminal, end = pty.openpty()
     environment = {**os.environ, "COLUMNS": str(columns), "TERM": "xterm", "LANG": "C.UTF-8"}
     try:
-        with process(daemon.path, "members", "paris", stdout=end, env=environment) as showing:
+        with process(daemon.path, *command.split(), stdout=end, env=environment) as showing:
             os.close(end)
             shown = read_terminal(terminal)
         assert showing.returncode == 0
@@ -135,6 +110,9 @@ def test_colours_are_for_a_terminal_whose_owner_wants_them(
     monkeypatch.setenv("NO_COLOR", "1")
     assert "\x1b[" in coloured
     assert "\x1b[" not in shown_at(daemon, 200)
+    change = {"gained": True, "from": "ada", "to": "web", "services": "ssh"}
+    daemon.answers["rules-check"] = {"mistakes": [], "warnings": [], "changes": [change]}
+    assert shown_at(daemon, 200, "rules diff paris /dev/null").strip() == "gain  ada: ssh on web"
 
 
 def test_a_narrow_terminal_gets_fewer_columns_and_whole_addresses(daemon: CannedDaemon) -> None:
@@ -173,7 +151,7 @@ def test_why_shows_each_step_with_its_rule(daemon: CannedDaemon) -> None:
 
 def test_routes_shows_each_path_and_its_parts_in_use(daemon: CannedDaemon) -> None:
     advertisement = {"mesh": "lyon", "prefix": "fd02::/64", "path": ["paris"], "behind": ""}
-    daemon.answers["routes"] = {"routes": [WAY], "offers": [advertisement]}
+    daemon.answers["routes"] = {"routes": [ROUTE], "offers": [advertisement]}
     shown = run(daemon, "routes").stdout
     assert "paris > lyon" in shown
     assert "fd01::/65 fd01:0:0:0:8000::/65" in shown
@@ -189,7 +167,7 @@ def objects(names: Iterable[str], values: st.SearchStrategy[Any]) -> st.SearchSt
 
 
 rows = objects(
-    {*MEMBER, *STATUS["meshes"][0], *STATUS["gossip"], *STEP, *WAY, "message", "hint", "last_error"}, strange
+    {*MEMBER, *STATUS["meshes"][0], *STATUS["gossip"], *STEP, *ROUTE, "message", "hint", "last_error"}, strange
 )
 results = objects(
     {*STATUS, *MADE, *WHY, "members", "routes", "offers", "peers", "changes"},
@@ -200,15 +178,15 @@ results = objects(
 @given(results)
 def test_no_result_is_too_strange_to_be_shown(result: dict[str, Any]) -> None:
     for view in (
-        views.made_mesh,
-        views.meshes,
-        views.members,
-        views.status,
-        views.routes,
-        views.offers,
-        views.why,
-        views.plan,
-        views.changes,
+        meshes.show_membership,
+        meshes.show_meshes,
+        members.show_members,
+        status.show_status,
+        routes.show_routes,
+        routes.show_advertised,
+        routes.show_path,
+        routes.show_plan,
+        routes.show_changes,
     ):
         with redirect_stdout(StringIO()), redirect_stderr(StringIO()):
             view(result)

@@ -1,0 +1,18 @@
+"""Draws QR codes for the web page."""
+
+from __future__ import annotations
+
+import io
+
+import segno
+
+
+def svg(text: str) -> str | None:
+    """A QR code as an SVG picture, dark on light on any background. None if the text is too long."""
+    try:
+        code = segno.make(text, error="l", micro=False)
+    except segno.DataOverflowError:
+        return None
+    out = io.BytesIO()
+    code.save(out, kind="svg", border=4, scale=4, dark="#000", light="#fff", xmldecl=False, svgns=True)
+    return out.getvalue().decode()

@@ -1,0 +1,36 @@
+"""Finds and removes the block of internet traffic while smeg-node does not run.
+
+A host that uses an exit blocks direct internet traffic, and the block outlasts the daemon.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from smeg.cli.configuring import configured
+from smeg.cli.program import report
+from smeg.edges.disk.exit_switch import read_switch, write_switch
+from smeg.edges.wireguard.exit_guard import ExitGuard, blocks
+from smeg.errors import LocalError
+
+
+def warn_if_blocked() -> None:
+    if blocks():
+        report("note", "without smeg-node, IPv6 traffic to the internet may be blocked, because this host uses an exit")
+        report("hint", "to let it leave directly, run `smeg-cli exit off`")
+
+
+def stop_using_exit(config_file: Path | None) -> None:
+    """Remove the block, and keep the next daemon from using an exit. Raises `LocalError`."""
+    state_folder = configured(config_file).state_dir
+    if os.geteuid() != 0:
+        message = "smeg-node is not running, and only root can change this host"
+        raise LocalError("needs-root", message, "run this as root")
+    write_switch(state_folder, read_switch(state_folder).turned({"use": False}))
+    lift_exit_guard(state_folder)
+
+
+def lift_exit_guard(state_folder: Path) -> None:
+    """Remove the block until smeg-node runs again. Raises `LocalError`."""
+    ExitGuard(state_folder).lift(alone=True)

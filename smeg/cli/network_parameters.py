@@ -1,0 +1,54 @@
+"""Types for arguments that are prefixes, networks, addresses or tags.
+
+They are not in `parameters.py`, which every command loads, because their parsers are slow to import.
+"""
+
+from __future__ import annotations
+
+import click
+
+from smeg import notation
+from smeg.cli.parameters import parse_argument
+from smeg.config import values
+from smeg.dns_labels import WORDS
+from smeg.errors import LocalError
+from smeg.model.ipv4 import read_range
+from smeg.model.shared_here import read_network
+
+
+def prefix(text: str) -> str:
+    """An IPv4 or IPv6 prefix that a node may offer, in canonical form. No bit after its length may be set."""
+    try:
+        return str(values.granted_prefix(notation.ordinary(text)))
+    except ValueError as error:
+        raise click.BadParameter(f"it {error}; a prefix is needed, such as 2001:db8::/32 or 192.168.1.0/24") from None
+
+
+def network(text: str) -> str:
+    """An IPv4 or IPv6 network. An address in it with the prefix length, as `ip address` prints it, is accepted too."""
+    try:
+        return str(read_network(notation.ordinary(text)))
+    except LocalError as error:
+        raise click.BadParameter(str(error.problem)) from None
+
+
+def tag(text: str) -> str:
+    """A valid tag, unchanged."""
+    try:
+        values.tag(text)
+    except ValueError as error:
+        raise click.BadParameter(f"it {error}; a tag is {WORDS}") from None
+    return text
+
+
+def address(text: str) -> str:
+    """An IP address without a zone, in canonical form."""
+    return str(parse_argument(values.address, notation.ordinary(text)))
+
+
+def mesh_range(text: str) -> str:
+    """The IPv4 network of a mesh."""
+    try:
+        return str(read_range(text))
+    except ValueError as error:
+        raise click.BadParameter(f"{error}; choose one such as 10.20.0.0/16") from None

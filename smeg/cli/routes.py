@@ -1,0 +1,179 @@
+"""`smeg-cli routes`, `plan` and `why`: show where this node sends packets, and for what reason."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from smeg.cli.members import path_text
+from smeg.cli.parameters import MESH, NODE, MeshArgument, mesh_argument
+from smeg.cli.program import with_settings
+from smeg.cli.settings import CliSettings, only_set
+from smeg.cli.tables import (
+    Cell,
+    Row,
+    ago,
+    cell_text,
+    clean,
+    labelled_fields,
+    print_labelled,
+    rows_of,
+    show_fields,
+    show_rows,
+)
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
+@with_settings
+def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
+    """List the routes that members advertise, and which are used."""
+    result = settings.ask("routes", {"mesh": mesh})
+    settings.show(result, show_advertised if offered else show_routes)
+
+
+def show_routes(result: Row) -> None:
+    columns: dict[str, Cell] = {
+        "MESH": "mesh",
+        "PREFIX": "prefix",
+        "VIA": "via",
+        "PATH": lambda row: _chain(row, "path"),
+        "BRIDGES": lambda row: _chain(row, "bridges"),
+        "STATE": "state",
+        "PARTS": "parts",
+        "RULE": "rule",
+    }
+    show_rows(rows_of(result, "routes"), columns, ("PARTS", "BRIDGES", "PATH", "MESH"))
+
+
+def show_advertised(result: Row) -> None:
+    if rows := rows_of(result, "offers"):
+        show_rows(
+            rows, {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": lambda row: _chain(row, "path"), "BEHIND": "behind"}
+        )
+    else:
+        click.echo("this node advertises nothing", err=True)
+
+
+def _chain(row: Row, name: str) -> str:
+    """A list of meshes or bridges in the order in which a packet passes them."""
+    return " > ".join(map(str, row.get(name) or ())) or "-"
+
+
+@click.command()
+@mesh_argument
+@click.option("--without", type=NODE, multiple=True, metavar="NODE",
+              help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
+@with_settings
+def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
+    """Show the interface of MESH and pending changes to it."""
+    settings.show(
+        settings.ask("plan", {"mesh": mesh, **only_set(without=without)}), show_changes if without else show_plan
+    )
+
+
+def show_plan(result: Row) -> None:
+    fields = ("interface", "public_key", "listen_port", "mtu")
+    described = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
+    show_fields([*described, *labelled_fields(result, "addresses", "routes")])
+    click.echo()
+    columns: dict[str, Cell] = {
+        "NAME": "name",
+        "PUBLIC KEY": "public_key",
+        "ENDPOINT": "endpoint",
+        "ALLOWED IPS": "allowed_ips",
+        "KEEPALIVE": lambda row: str(row.get("keepalive") or "off"),
+    }
+    show_rows(rows_of(result, "peers"), columns)
+    if rows_of(result, "changes"):
+        click.echo("\nnot yet applied:")
+        show_changes(result)
+
+
+def show_changes(result: Row) -> None:
+    if rows := rows_of(result, "changes"):
+        show_rows(rows, {"OPERATION": "operation", "ON": "subject", "GAINS": "gains", "LOSES": "loses"})
+    else:
+        click.echo("nothing would change", err=True)
+
+
+@click.command()
+@click.argument("source", type=NODE, cls=MeshArgument, required=False)
+@click.argument("destination", type=NODE)
+@click.option("--port", help="Show whether the rules allow this port, such as 443, 53/udp or ssh.")
+@with_settings
+def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
+    """Explain how packets reach a member or an address.
+
+    It lists each hop, and why it was chosen. With --port or SOURCE, it shows instead which rule of the mesh lets SOURCE
+    (by default this node) reach DESTINATION.
+    """
+    if source is None and port is None:
+        settings.show(settings.ask("why", {"destination": destination}), show_path)
+        return
+    settings.show(settings.ask("why", {"source": source, "destination": destination, "port": port}), show_allowed)
+
+
+def show_path(result: Row) -> None:
+    """Print the hops in an answer of `why`."""
+    name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
+    click.echo(f"to {clean(cell_text(result, 'destination') + name)}")
+    steps = rows_of(result, "steps")
+    if not steps and result.get("reached") is True:
+        click.echo("this is the node itself")
+    for number, step in enumerate(steps, 1):
+        mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
+        click.echo(f"{number}  {clean(cell_text(step, 'from') + ' > ' + cell_text(step, 'to') + mesh)}")
+        click.echo(f"   {clean(cell_text(step, 'rule'))}")
+    if result.get("reached") is not True:
+        click.echo(f"not reached: {clean(cell_text(result, 'problem'))}")
+    if result.get("path"):
+        click.echo()
+        _show_path_details(result)
+
+
+def _show_path_details(result: Row) -> None:
+    """Print the path to a member, and the endpoints that were tried."""
+    age = result.get("path_age", result.get("silent"))
+    size = result.get("packet_size")
+    fields = {
+        "path": path_text(result),
+        "reason": str(result.get("reason") or ""),
+        "since": "" if age is None else ago(age),
+        "largest packet": f"{size} bytes" if size else "",
+        "preshared key": _preshared_key_text(result),
+    }
+    show_fields([(name, value) for name, value in fields.items() if value])
+    if rows := rows_of(result, "endpoints"):
+        click.echo()
+        show_rows(
+            rows,
+            {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result", "WHEN": lambda row: ago(row.get("age"))},
+        )
+
+
+def _preshared_key_text(row: Row) -> str:
+    """The state of the preshared key of the tunnel with a member."""
+    state, age = row.get("preshared_key"), row.get("preshared_key_age")
+    if state in (None, "none"):
+        reason = row.get("preshared_key_reason")
+        return f"none: {reason}" if reason else str(state or "")
+    agreed = "from before smeg-node started" if age is None else f"agreed on {ago(age)}"
+    return agreed if state == "used" else f"{agreed}, used from the next handshake on"
+
+
+def show_allowed(result: Mapping[str, Any]) -> None:
+    """Print whether the rules allow a connection, and why."""
+    pair = f"{result['from']} to {result['to']}"
+    reached = f"{result['from']} reaches {result['services']} there"
+    if not result["version"]:
+        print_labelled("allowed", f"{pair}, because {result['mesh']} has no rules", "green")
+    elif result["allowed"]:
+        print_labelled("allowed", f"{pair}, by line {result['line']} of the rules: {clean(result['rule'])}", "green")
+        print_labelled("note", reached, "cyan")
+    else:
+        print_labelled("refused", f"{pair}, because no rule allows it", "red")
+        print_labelled("note", reached, "cyan")

@@ -1,0 +1,55 @@
+"""Commands that compare a typed name with the daemon's answers accept every spelling that the daemon accepts. `ping`
+accepts both kinds of addresses."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import orjson
+import pytest
+
+from smeg.cli import up
+from smeg.cli.config_update import update_config
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import STATUS, WHY, run
+
+
+@pytest.mark.parametrize("typed", ["xn--zrich-kva", "Zürich", "zürich", "bbb"])
+def test_an_exit_is_found_by_any_spelling_of_its_name(daemon: CannedDaemon, typed: str) -> None:
+    exits = [
+        {"name": name, "node": letter * 52, "ipv4": True} for name, letter in (("oslo", "a"), ("xn--zrich-kva", "b"))
+    ]
+    daemon.answers = {"exits": {"exits": exits}, "exit": {}}
+    assert run(daemon, "exit", "use", typed).exit_code == 0
+    assert daemon.last()["node"] == "b" * 52
+
+
+@pytest.mark.parametrize(("typed", "name"), [("Home", "home"), ("zürich", "xn--zrich-kva")])
+def test_up_finds_its_mesh_again(daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch, typed: str, name: str) -> None:
+    # These two would depend on the services and the addresses of the host that runs the test.
+    monkeypatch.setattr(up, "ensure_running", lambda settings: {"started": False, "at_boot": True})
+    monkeypatch.setattr(up, "local_addresses", lambda: [])
+    mesh = {"name": name, "id": "p" * 32, "state": "active"}
+    daemon.answers = {"status": STATUS, "list-meshes": {"meshes": [mesh]}, "members": {"members": []}}
+    done = run(daemon, "up", "--mesh", typed, "--json")
+    assert done.exit_code == 0, done.stderr
+    assert orjson.loads(done.stdout)["already"]
+
+
+def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / "node.yaml"
+    file.write_text("name: web\n")
+    monkeypatch.setattr("smeg.cli.config_update.config_files", lambda *arguments: (file,))
+    assert not update_config({"name": "Web"})
+    assert update_config({"name": "shop"})
+
+
+@pytest.mark.skipif(shutil.which("ping") is None, reason="ping is not installed")
+@pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
+def test_ping_sends_packets_to_both_kinds_of_addresses(daemon: CannedDaemon, address: str) -> None:
+    daemon.answers["why"] = {**WHY, "destination": address}
+    done = run(daemon, "ping", address, "--count", "1", "--json")
+    assert (done.exit_code, orjson.loads(done.stdout)["received"]) == (0, 1)

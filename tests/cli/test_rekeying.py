@@ -1,0 +1,42 @@
+"""`smeg-cli rotate-key` waits until an admin has signed the change."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.canned_daemon import CannedDaemon
+from tests.cli.commands import run
+
+
+@pytest.mark.parametrize(("role", "opens"), [("peer", True), ("client", False)])
+def test_only_a_peer_has_to_open_the_port_of_another_key(daemon: CannedDaemon, role: str, opens: bool) -> None:
+    mesh = {"id": "p" * 32, "name": "paris", "address": "fd00::3", "interface": "smeg-paris-ppp", "port": 51821}
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "overlap": 60}
+    daemon.answers["list-meshes"] = {"meshes": [{**mesh, "role": role}]}
+    daemon.answers["members"] = {"members": []}
+    notes = run(daemon, "rotate-key", "paris", "--overlap", "0s").stderr
+    assert daemon.asked[0].arguments["overlap"] == 0
+    assert "the new interface is smeg-paris-ppp" in notes
+    assert ("51821" in notes) is opens
+
+
+def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon) -> None:
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2", "signer": "boss"}
+    own = {"self": True, "address": "fd00::3"}
+    daemon.answers["members"] = {"members": [own, {"self": False, "former_address": "fd00::9"}]}
+    done = run(daemon, "rotate-key", "paris", "--end-old")
+    assert done.exit_code == 0
+    assert "fd00::2 has ended in paris" in done.stderr
+    daemon.answers["members"] = {"members": [{**own, "former_address": "fd00::2"}]}
+    late = run(daemon, "--timeout", "1s", "rotate-key", "paris", "--end-old")
+    assert late.exit_code == 1
+    assert "boss has not signed" in late.stderr
+
+
+@pytest.mark.parametrize("typed", ["paris", "par", "Paris", "ppp"])
+def test_the_new_address_is_noticed_however_the_mesh_was_named(daemon: CannedDaemon, typed: str) -> None:
+    daemon.answers["rotate-key"] = {"mesh": "paris", "address": "fd00::3", "former": "fd00::2"}
+    daemon.answers["list-meshes"] = {"meshes": [{"id": "p" * 32, "name": "paris", "address": "fd00::3"}]}
+    daemon.answers["members"] = {"members": []}
+    done = run(daemon, "rotate-key", typed, "--timeout", "1s")
+    assert done.exit_code == 0, done.stderr
