@@ -14,7 +14,7 @@ from immutables import Map
 
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
-from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, seal
+from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import LocalError, RemoteError
 
 MAX_LABEL = 160
@@ -43,7 +43,7 @@ class Annex:
     @property
     def order(self) -> tuple[int, bytes]:
         """The bigger one is newer. If two have the same counter, the one with the lower hash wins on all nodes."""
-        return self.counter, bytes(255 - octet for octet in self.hash)
+        return self.counter, lower_hash_wins(self.hash)
 
     @property
     def document(self) -> Document:

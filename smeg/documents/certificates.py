@@ -242,7 +242,7 @@ def _read_renewal(fields: Fields) -> Renewal | None:
     try:
         at = fields.integer("renewed", 0, MAX_TIME)
         former = _read_former(fields)
-        if not fields.some(["host"]):
+        if "host" not in fields:
             return Renewal(at, former=former)
         return Renewal(at, fields.digest("invite"), fields.octets("host", KEY_BYTES), former)
     except RemoteError:
@@ -250,7 +250,7 @@ def _read_renewal(fields: Fields) -> Renewal | None:
 
 
 def _read_former(fields: Fields) -> FormerKey | None:
-    if not fields.some(["former"]):
+    if "former" not in fields:
         return None
     port, until = fields.integer("formerPort", 0, 65535, 0), fields.integer("formerUntil", 0, MAX_TIME)
     return FormerKey(fields.exchange_key("former"), port, until)

@@ -1,7 +1,10 @@
 """Records, in which nodes describe themselves, and members as the other nodes see them.
 
-Only the node itself writes its record, and a counter orders the versions. Reading checks form and bounds. `chain.Chain`
-decides whether the author may write a document, and `replica.Replica` which of two counts.
+Only the node itself writes its record, and a counter orders the versions. Reading checks form and bounds, and
+`smeg/membership/ledger.py` decides whether a record counts.
+
+A new field goes into `OwnRecord` and `seal_record`, which write it, and into `Record` and `read_record`. It needs a
+default, because older releases do not write it. `smeg/local/record.py` fills in this node's `OwnRecord`.
 """
 
 from __future__ import annotations
@@ -9,16 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv6Address, IPv6Network
-from sys import intern
 
+from smeg.documents.addresses import MAX_COLLISION
 from smeg.documents.certificates import FormerKey, Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, parse_endpoint
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.packing import pack, unpack
 from smeg.documents.presence_reports import presence_report_in
 from smeg.documents.profile import BLANK, NodeProfile, read_profile
-from smeg.documents.profile import FIELDS as PROFILE_FIELDS
-from smeg.documents.signing import HASH_BYTES, Document, Fields, Kind, encode, seal
+from smeg.documents.signing import Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
 from smeg.moved import departed
 from smeg.wire import MAX_VERSION, VERSION
@@ -29,13 +30,13 @@ MAX_STEP = 2**32
 MAX_RECORD = 4096
 """bytes."""
 MAX_VIA = 40
-"""The most peers that a client can name, with which it keeps tunnels."""
+"""peers in `Record.via`."""
 MAX_NAMESAKES = 8
-"""The most members that a record can name, which had the node's name before."""
+"""members in `Record.earlier_holders`."""
 MAX_ADMITTED = 4000
 """The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
 MAX_REASON = 16
-"""bytes of the reason why a node is a client."""
+"""bytes of `Record.client`."""
 MAX_PARTS = 16
 """lists of confirmed members that an admin keeps, and documents of one admin change."""
 PREFIX_BYTES = 8
@@ -47,12 +48,9 @@ __getattr__ = departed(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """The description that a node gives of itself at one moment. There is one for each member, so the signed bytes are
-    packed."""
+    """The description that a node gives of itself at one moment."""
 
-    mesh: str
-    held: bytes = field(repr=False)
-    """The hash of the document, and the signed bytes, packed."""
+    document: Document = field(repr=False)
     node: NodeKey
     counter: int
     credential: bytes
@@ -63,6 +61,8 @@ class Record:
     """How often a node with a lower key already had this node's overlay address."""
     gossip: tuple[Endpoint, ...]
     wireguard: tuple[Endpoint, ...]
+    keepalive: int
+    """seconds. Other nodes only show this value."""
     via: tuple[NodeKey, ...] = ()
     """For clients: first the relay, which is the peer through which the client is reached, then the peers with which
     the client keeps direct tunnels."""
@@ -75,7 +75,7 @@ class Record:
     """The reason why the node is a client although its certificate would let it be a peer. Empty if the node does not
     choose to be one."""
     earlier_holders: tuple[NodeKey, ...] = ()
-    """Members that had the name of this node before. The name leads to them."""
+    """Members that had this node's name before it. They keep the name in the DNS."""
     presence_report: bytes = b""
     """The members that the node saw recently, packed: see `PresenceReport`. Empty in records of releases 1 and
     2."""
@@ -84,35 +84,27 @@ class Record:
     that."""
 
     @property
+    def mesh(self) -> str:
+        return self.document.mesh
+
+    @property
     def hash(self) -> bytes:
-        """The hash of the document."""
-        return self.held[:HASH_BYTES]
-
-    @property
-    def order(self) -> tuple[int, bytes]:
-        """The bigger one is newer. If two have the same counter, the one with the lower hash wins on all nodes."""
-        return self.counter, bytes(255 - octet for octet in self.hash)
-
-    @property
-    def keepalive(self) -> int:
-        """seconds. Other nodes do not need this, but people who read `wg show` ask for it. It is parsed again each
-        time."""
-        return _keepalive(self.document.fields())
+        return self.document.hash
 
     @property
     def raw(self) -> bytes:
-        """The signed bytes. They are unpacked each time."""
-        return unpack(self.held[HASH_BYTES:], self.mesh, (self.node, self.credential))[0]
+        return self.document.raw
 
     @property
-    def document(self) -> Document:
-        return Document(Kind.RECORD, self.mesh, self.raw, self.hash)
+    def order(self) -> tuple[int, bytes]:
+        """Of two records of a node, the one with the greater order counts."""
+        return self.counter, lower_hash_wins(self.hash)
 
 
 @dataclass(frozen=True, slots=True)
 class CertifiedNode:
-    """The facts about a node that a verified chain of signatures proves. Expiry and overdrawn invites are judged
-    later."""
+    """The facts about a node that a verified chain of signatures proves. Whether the node is a member is a
+    separate question: see `smeg/membership/roster.py`."""
 
     node: NodeKey
     wireguard: bytes
@@ -128,8 +120,8 @@ class CertifiedNode:
     """Hash of the invite; None when an admin issued the certificate itself."""
     parent: CertifiedNode | None = field(default=None, repr=False, compare=False)
     """The countersigner, as it was certified when it signed; None when an admin issued the certificate itself."""
-    packed: bytes = field(default=b"", repr=False, compare=False)
-    """The node certificate and the countersignature, packed by the certificate store."""
+    raw_certificates: tuple[bytes, ...] = field(default=(), repr=False, compare=False)
+    """The node certificate and, if there is one, its countersignature."""
     original_invite: bytes | None = None
     """If an admin has renewed the certificate: hash of the invite by which the node came in."""
     original_countersigner: NodeKey | None = None
@@ -166,10 +158,10 @@ class CertifiedNode:
 
     def with_ancestors(self) -> Iterator[CertifiedNode]:
         """This node, its countersigner, and so on, up to a node whose certificate comes directly from an admin."""
-        at: CertifiedNode | None = self
-        while at is not None:
-            yield at
-            at = at.parent
+        ancestor: CertifiedNode | None = self
+        while ancestor is not None:
+            yield ancestor
+            ancestor = ancestor.parent
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +211,7 @@ class OwnRecord:
     protocol: int = VERSION
     client: str = ""
     extra: Mapping[str, str] = field(default_factory=dict)
+    """Fields that this release does not know."""
     earlier_holders: tuple[NodeKey, ...] = ()
     presence_report: bytes = b""
     relays: bool = True
@@ -261,36 +254,30 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
     if len(document.raw) > MAX_RECORD:
         raise RemoteError("malformed", f"the record has {len(document.raw)} bytes, and the limit is {MAX_RECORD}")
     fields = fields or document.fields()
-    node, credential = fields.signer("node"), fields.digest("credential")
-    _keepalive(fields)  # The value is not kept, but has to be valid.
     return Record(
-        document.mesh,
-        document.hash + pack([document.raw], document.mesh, (node, credential)),
-        node,
-        fields.integer("counter", 1, MAX_COUNTER),
-        credential,
-        fields.text("name", 63),
-        fields.integer("collision", 0, 255, 0),
-        _endpoints(fields, "gossip"),
-        _endpoints(fields, "wireguard"),
-        fields.node_keys("via", MAX_VIA),
-        fields.integer("floor", 0, MAX_COUNTER, 0),
-        _profile(fields),
-        fields.integer("protocol", 1, MAX_VERSION, 1),
-        intern(fields.text("client", MAX_REASON, "")),
-        fields.node_keys("namesakes", MAX_NAMESAKES),
-        presence_report_in(fields.some(["attendance"]).get("attendance")),
-        fields.integer("relays", 0, 1, 1) == 1,
+        document,
+        node=fields.signer("node"),
+        counter=fields.integer("counter", 1, MAX_COUNTER),
+        credential=fields.digest("credential"),
+        name=fields.text("name", 63),
+        collision=fields.integer("collision", 0, MAX_COLLISION, default=0),
+        gossip=_endpoints(fields, "gossip"),
+        wireguard=_endpoints(fields, "wireguard"),
+        keepalive=fields.integer("keepalive", 0, 65535, default=0),
+        via=fields.node_keys("via", MAX_VIA),
+        floor=fields.integer("floor", 0, MAX_COUNTER, default=0),
+        profile=_profile(fields),
+        protocol=fields.integer("protocol", 1, MAX_VERSION, default=1),
+        client=fields.text("client", MAX_REASON, default=""),
+        earlier_holders=fields.node_keys("namesakes", MAX_NAMESAKES),
+        presence_report=presence_report_in(fields.unchecked("attendance")),
+        relays=fields.integer("relays", 0, 1, default=1) == 1,
     )
-
-
-def _keepalive(fields: Fields) -> int:
-    return fields.integer("keepalive", 0, 65535, 0)
 
 
 def _profile(fields: Fields) -> NodeProfile:
     try:
-        return read_profile(fields.some(PROFILE_FIELDS))
+        return read_profile(fields.body)
     except ValueError as error:
         raise RemoteError("malformed", f"the record cannot be read: {error}") from error
 

@@ -28,7 +28,7 @@ from typing import Any
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
-from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, seal
+from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
@@ -72,7 +72,7 @@ class Leave(Remove):
     def order(self) -> tuple[int, int, bytes]:
         """Of two leaves of one node, the bigger one counts: that of the later certificate, then the later leave, then
         the one with the lower hash."""
-        return self.serial, self.counter, bytes(255 - octet for octet in self.hash)
+        return self.serial, self.counter, lower_hash_wins(self.hash)
 
     def covers(self, serial: int, counter: int) -> bool:
         """Whether this ends a record with this counter, under the certificate with this serial number."""
@@ -91,7 +91,7 @@ class AdminDocument(Remove):
         """Of two documents under one key, the bigger one counts: the one for which the key was made, then the one with
         the higher serial number, then the one with the lower hash."""
         owns_key = isinstance(self, AdminChange) or self.subject != self.node
-        return owns_key, self.serial, bytes(255 - octet for octet in self.hash)
+        return owns_key, self.serial, lower_hash_wins(self.hash)
 
     def expected_key(self, signer: bytes) -> NodeKey:
         """The key under which it has to be kept. `signer` is the key of the admin that signed it."""
@@ -116,7 +116,7 @@ class Revocation(AdminDocument):
     def keeps(self, node: NodeKey) -> bool:
         return node[:PREFIX_BYTES] in self.staying
 
-    def shuts_out(self, certified: CertifiedNode) -> bool:
+    def excludes(self, certified: CertifiedNode) -> bool:
         """Whether this ends the invitation with which another node joined, and does not let that node stay."""
         is_other_user = certified.invite == self.invite and certified.node != self.subject
         return self.closed and is_other_user and not self.keeps(certified.node)
@@ -258,7 +258,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
     """Parse any document of an admin as a release does that does not know its type. Raises `RemoteError`."""
     fields = fields or document.fields()
     common, blob = _common(document, fields), fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
-    subject = fields.signer("evicted") if fields.some(["evicted"]) else common["node"]
+    subject = fields.signer("evicted") if "evicted" in fields else common["node"]
     return (NodeEviction if subject == common["node"] else LastingEviction)(
         **common,
         by=fields.digest("by"),

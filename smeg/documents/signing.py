@@ -8,7 +8,7 @@ signature counts.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from hashlib import blake2b
@@ -51,10 +51,6 @@ class Kind(StrEnum):
     ANNEX = "annex"
 
 
-_KINDS: Mapping[object, Kind] = {kind.value: kind for kind in Kind}
-_PREFIXES = {kind: b"smegmesh/1/" + kind.value.encode() + b"\0" for kind in Kind}
-
-
 @dataclass(frozen=True, slots=True)
 class Document:
     """Signed bytes that were parsed, but not verified. `signed_by` tells whether a key signed them."""
@@ -66,7 +62,7 @@ class Document:
     """BLAKE2b-256 of `raw`. Other documents name this one by it."""
 
     def fields(self) -> Fields:
-        """Parse the body again. It is not kept as objects, because there are thousands of documents."""
+        """Parse the body again. Only the bytes are stored."""
         return Fields(self.kind, orjson.loads(self.raw[SIGNATURE_BYTES:]))
 
     def signed_by(self, key: bytes) -> bool:
@@ -75,11 +71,11 @@ class Document:
 
 def signed_part(kind: Kind, body: bytes) -> bytes:
     """The bytes that a signature of this kind covers."""
-    return _PREFIXES[kind] + body
+    return b"smegmesh/1/" + kind.value.encode() + b"\0" + body
 
 
 def seal(kind: Kind, mesh: str, fields: Mapping[str, Any], seed: Secret) -> Document:
-    """Make and sign a document. `fields` are JSON values. Bytes in them are encoded by `keys.base64`."""
+    """Make and sign a document. `fields` are JSON values: `encode` turns bytes into text for them."""
     body = {"kind": kind.value, "mesh": mesh, **fields}
     encoded = orjson.dumps(body)
     raw = sign(seed, signed_part(kind, encoded)) + encoded
@@ -88,6 +84,11 @@ def seal(kind: Kind, mesh: str, fields: Mapping[str, Any], seed: Secret) -> Docu
 
 def document_hash(raw: bytes) -> bytes:
     return blake2b(raw, digest_size=HASH_BYTES).digest()
+
+
+def lower_hash_wins(digest: bytes) -> bytes:
+    """The last part of a document's `order`. It is greater for a lower hash, so all nodes break a tie alike."""
+    return bytes(255 - octet for octet in digest)
 
 
 def read(raw: bytes) -> Document:
@@ -106,10 +107,14 @@ def parse(raw: bytes) -> tuple[Document, Fields]:
         raise RemoteError("malformed", f"the document is not JSON: {error}") from error
     if not isinstance(body, dict):
         raise RemoteError("malformed", "the document is not a JSON object")
-    named = body.get("kind")
-    kind = _KINDS.get(named) if isinstance(named, str) else None
-    if kind is None:
-        raise RemoteError("unknown-kind", f"the document has the unknown kind {str(named)[:40]!r}")
+    name = body.get("kind")
+    if not isinstance(name, str):
+        # The value is not quoted: turning deeply nested JSON into text would exceed the recursion limit.
+        raise RemoteError("unknown-kind", "the document names no kind")
+    try:
+        kind = Kind(name)
+    except ValueError as error:
+        raise RemoteError("unknown-kind", f"the document has the unknown kind {name[:40]!r}") from error
     if len(raw) > MAX_DOCUMENT and kind is not Kind.REMOVE:
         raise RemoteError("malformed", f"the {kind.value} has {len(raw)} bytes, and the limit is {MAX_DOCUMENT}")
     fields = Fields(kind, body)
@@ -120,57 +125,60 @@ def parse(raw: bytes) -> tuple[Document, Fields]:
 class Fields:
     """Strict access to the fields of a body: each reader returns a checked value or raises `RemoteError`."""
 
-    __slots__ = ("_body", "_kind")
-
     def __init__(self, kind: Kind, body: Mapping[str, Any]) -> None:
         self._kind = kind
-        self._body = body
+        self.body = body
 
-    def _wrong(self, name: str, expected: str) -> RemoteError:
+    def _malformed(self, name: str, expected: str) -> RemoteError:
         return RemoteError("malformed", f"{self._kind.value} document: field {name!r} is not {expected}")
 
-    def text(self, name: str, longest: int, default: str | None = None) -> str:
-        value = self._body.get(name, default)
-        if not isinstance(value, str) or len(value.encode()) > longest or not value.isprintable():
-            raise self._wrong(name, f"printable text of at most {longest} bytes")
+    def text(self, name: str, max_bytes: int, default: str | None = None) -> str:
+        value = self.body.get(name, default)
+        if not isinstance(value, str) or len(value.encode()) > max_bytes or not value.isprintable():
+            raise self._malformed(name, f"printable text of at most {max_bytes} bytes")
         return value
 
     def integer(self, name: str, low: int, high: int, default: int | None = None) -> int:
-        value = self._body.get(name, default)
+        value = self.body.get(name, default)
         if type(value) is not int or not low <= value <= high:
-            raise self._wrong(name, f"a whole number from {low} to {high}")
+            raise self._malformed(name, f"a whole number from {low} to {high}")
         return value
 
-    def some(self, names: Collection[str]) -> dict[str, object]:
-        """The fields with these names that are there, unchecked."""
-        return {name: self._body[name] for name in names if name in self._body}
+    def __contains__(self, name: str) -> bool:
+        return name in self.body
+
+    def unchecked(self, name: str) -> object:
+        """The value of a field, whatever its type. None if the field is absent."""
+        return self.body.get(name)
 
     def flag(self, name: str) -> bool:
-        value = self._body.get(name, False)
+        value = self.body.get(name, False)
         if not isinstance(value, bool):
-            raise self._wrong(name, "true or false")
+            raise self._malformed(name, "true or false")
         return value
 
     def octets(self, name: str, length: int) -> bytes:
-        value = self._body.get(name)
+        """Exactly `length` bytes."""
+        value = self.body.get(name)
         try:
             data = from_base64(value) if isinstance(value, str) and len(value) <= 2 * length + 4 else b""
         except ValueError:
             data = b""
         if len(data) != length:
-            raise self._wrong(name, f"{length} bytes in base64")
+            raise self._malformed(name, f"{length} bytes in base64")
         return data
 
-    def blob(self, name: str, longest: int) -> bytes:
-        value = self._body.get(name, "")
+    def blob(self, name: str, max_bytes: int) -> bytes:
+        """Any number of bytes up to the limit. Empty when the field is absent."""
+        value = self.body.get(name, "")
         if not isinstance(value, str):
-            raise self._wrong(name, "base64")
+            raise self._malformed(name, "base64")
         try:
             data = from_base64(value)
         except ValueError as error:
-            raise self._wrong(name, "base64") from error
-        if len(data) > longest:
-            raise self._wrong(name, f"at most {longest} bytes")
+            raise self._malformed(name, "base64") from error
+        if len(data) > max_bytes:
+            raise self._malformed(name, f"at most {max_bytes} bytes")
         return data
 
     def digest(self, name: str) -> bytes:
@@ -178,47 +186,49 @@ class Fields:
 
     def optional_digest(self, name: str) -> bytes:
         """Empty when the field is absent."""
-        return self.digest(name) if name in self._body else b""
+        return self.digest(name) if name in self.body else b""
 
     def signer(self, name: str) -> NodeKey:
+        """An Ed25519 public key."""
         return check_ed25519(self.octets(name, KEY_BYTES))
 
     def exchange_key(self, name: str) -> bytes:
+        """An X25519 public key."""
         key = self.octets(name, KEY_BYTES)
         if key == bytes(KEY_BYTES):
-            raise self._wrong(name, "an X25519 key")
+            raise self._malformed(name, "an X25519 key")
         return key
 
-    def node_keys(self, name: str, most: int) -> tuple[NodeKey, ...]:
+    def node_keys(self, name: str, max_items: int) -> tuple[NodeKey, ...]:
         """Different keys, in the order of the document. Empty when the field is absent."""
-        texts = self.texts(name, most, 2 * KEY_BYTES)
+        texts = self.texts(name, max_items, 2 * KEY_BYTES)
         try:
-            found = tuple(NodeKey(from_base64(text)) for text in texts)
+            values = tuple(NodeKey(from_base64(text)) for text in texts)
         except ValueError as error:
-            raise self._wrong(name, "a list of keys in base64") from error
-        if any(len(key) != KEY_BYTES for key in found) or len(set(found)) != len(found):
-            raise self._wrong(name, f"a list of different keys of {KEY_BYTES} bytes")
-        return found
+            raise self._malformed(name, "a list of keys in base64") from error
+        if any(len(key) != KEY_BYTES for key in values) or len(set(values)) != len(values):
+            raise self._malformed(name, f"a list of different keys of {KEY_BYTES} bytes")
+        return values
 
-    def texts(self, name: str, most: int, longest: int) -> tuple[str, ...]:
-        value = self._body.get(name, [])
-        if not isinstance(value, list) or len(value) > most:
-            raise self._wrong(name, f"a list of at most {most}")
+    def texts(self, name: str, max_items: int, max_bytes: int) -> tuple[str, ...]:
+        value = self.body.get(name, [])
+        if not isinstance(value, list) or len(value) > max_items:
+            raise self._malformed(name, f"a list of at most {max_items}")
         for item in value:
-            if not isinstance(item, str) or len(item.encode()) > longest or not item.isprintable():
-                raise self._wrong(name, f"a list of printable texts of at most {longest} bytes each")
+            if not isinstance(item, str) or len(item.encode()) > max_bytes or not item.isprintable():
+                raise self._malformed(name, f"a list of printable texts of at most {max_bytes} bytes each")
         return tuple(value)
 
     def prefixes(self, name: str) -> tuple[IPv6Network, ...]:
         texts = self.texts(name, MAX_PREFIXES, 50)
         try:
             # A scope ("fe80::%1") means nothing on other hosts, and would make equal prefixes compare as different.
-            found = tuple(IPv6Network(text) for text in texts if "%" not in text)
+            values = tuple(IPv6Network(text) for text in texts if "%" not in text)
         except ValueError as error:
-            raise self._wrong(name, f"a list of IPv6 prefixes ({error})") from error
-        if len(found) != len(texts):
-            raise self._wrong(name, "a list of IPv6 prefixes without scopes")
-        return found
+            raise self._malformed(name, f"a list of IPv6 prefixes ({error})") from error
+        if len(values) != len(texts):
+            raise self._malformed(name, "a list of IPv6 prefixes without scopes")
+        return values
 
 
 def encode(data: bytes) -> str:

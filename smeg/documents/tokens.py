@@ -125,14 +125,15 @@ def _endpoint(text: str) -> Endpoint:
         raise LocalError("bad-argument", error.problem.message, error.problem.hint) from error
 
 
-def _contact(entry: dict[str, object]) -> Contact:
-    curve, endpoints = entry["curve"], entry["endpoints"]
-    if not isinstance(curve, str) or not isinstance(endpoints, list) or len(endpoints) > MAX_ENDPOINTS:
-        raise ValueError("a contact is malformed")
-    key = from_base64(curve)
-    if len(key) != KEY_BYTES:
-        raise ValueError("a CURVE key has 32 bytes")
-    return Contact(key, tuple(parse_endpoint(str(endpoint)) for endpoint in endpoints))
+def _contact(entry: object) -> Contact:
+    match entry:
+        case {"curve": str(curve), "endpoints": list(endpoints)} if len(endpoints) <= MAX_ENDPOINTS:
+            key = from_base64(curve)
+            if len(key) != KEY_BYTES:
+                raise ValueError("a CURVE key has 32 bytes")
+            if all(isinstance(endpoint, str) for endpoint in endpoints):
+                return Contact(key, tuple(map(parse_endpoint, endpoints)))
+    raise ValueError("a contact is malformed")
 
 
 def _content(text: str) -> bytes:

@@ -1,8 +1,7 @@
-"""Reading and verifying signed documents. Results are remembered by the hash of the exact bytes.
+"""Parsing documents and checking their signatures, with a cache by the hash of the exact bytes.
 
-A verification takes 0.06 ms, and a look-up next to nothing. `chain` and `replica` keep the documents that count. The
-verifier only remembers documents that may come again soon, so a daemon needs little room for it. In a simulation all
-nodes share one verifier that holds everything. Forgetting a result only costs time.
+In a daemon the cache is small, and serves documents that arrive from several neighbours. In a simulation all nodes
+share one large cache, so each document is parsed and verified once.
 """
 
 from __future__ import annotations
@@ -21,43 +20,40 @@ Statement = Certificate | Record | Leave | AdminDocument | Annex
 
 
 class Verifier:
-    """Remembers at most `bound` documents, which take at most `bound_bytes`, and at most `bound` verified
-    signatures."""
-
-    __slots__ = ("_bound", "_bound_bytes", "_bytes", "_read", "_signed", "verified")
+    """Caches at most `bound` documents of `bound_bytes` in all, and the results for at most `bound` signatures."""
 
     def __init__(self, bound: int = 512, bound_bytes: int = 2**20) -> None:
         self._bound = bound
         self._bound_bytes = bound_bytes
         self._bytes = 0
-        self._read: OrderedDict[bytes, Statement] = OrderedDict()
-        self._signed: OrderedDict[tuple[bytes, bytes], bool] = OrderedDict()
+        self._parsed: OrderedDict[bytes, Statement] = OrderedDict()
+        self._signatures: OrderedDict[tuple[bytes, bytes], bool] = OrderedDict()
         self.verified = 0
-        """The number of signatures that were really checked, and not looked up."""
+        """The number of signatures that were checked, and not found in the cache."""
 
     def read(self, raw: bytes) -> Statement:
         """Parse a document without checking its signature. Raises `RemoteError`."""
-        key = document_hash(raw)
-        found = self._read.get(key)
-        if found is None:
-            found = self._read[key] = _parse_statement(*parse(raw))
-            self._bytes += _size_of(found)
+        digest = document_hash(raw)
+        statement = self._parsed.get(digest)
+        if statement is None:
+            statement = self._parsed[digest] = _parse_statement(*parse(raw))
+            self._bytes += _size_of(statement)
             # The bytes are limited, too. Nothing is verified yet, and anybody may have sent these documents.
-            while self._bytes > self._bound_bytes or len(self._read) > self._bound:
-                _, oldest = self._read.popitem(last=False)
+            while self._bytes > self._bound_bytes or len(self._parsed) > self._bound:
+                _, oldest = self._parsed.popitem(last=False)
                 self._bytes -= _size_of(oldest)
-        return found
+        return statement
 
     def signed(self, statement: Statement, key: bytes) -> bool:
         """Whether `key` signed this statement."""
-        digest = statement.hash if isinstance(statement, Record | Annex) else statement.document.hash
-        known = self._signed.get((digest, key))
-        if known is None:
+        document = statement.document
+        is_valid = self._signatures.get((document.hash, key))
+        if is_valid is None:
             self.verified += 1
-            known = self._signed[digest, key] = statement.document.signed_by(key)
-            if len(self._signed) > self._bound:
-                self._signed.popitem(last=False)
-        return known
+            is_valid = self._signatures[document.hash, key] = document.signed_by(key)
+            if len(self._signatures) > self._bound:
+                self._signatures.popitem(last=False)
+        return is_valid
 
 
 def _parse_statement(document: Document, fields: Fields) -> Statement:
@@ -73,18 +69,11 @@ def _parse_statement(document: Document, fields: Fields) -> Statement:
 
 
 def _size_of(statement: Statement) -> int:
-    """bytes that the document of a statement takes here."""
-    match statement:
-        case Record():
-            return len(statement.held)
-        case Annex():
-            return len(statement.raw) + len(statement.body)
-        case _:
-            return len(statement.document.raw)
+    """The bytes that a statement holds. An annex holds its body a second time, decoded."""
+    return len(statement.document.raw) + (len(statement.body) if isinstance(statement, Annex) else 0)
 
 
 def check_mesh(statement: Statement, mesh: str) -> None:
     """Raise `RemoteError` (`wrong-mesh`) if a document belongs to another mesh."""
-    named = statement.mesh if isinstance(statement, Record | Annex) else statement.document.mesh
-    if named != mesh:
-        raise RemoteError("wrong-mesh", f"the document belongs to mesh {named[:12]}, not {mesh[:12]}")
+    if statement.document.mesh != mesh:
+        raise RemoteError("wrong-mesh", f"the document belongs to mesh {statement.document.mesh[:12]}, not {mesh[:12]}")

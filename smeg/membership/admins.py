@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass
-from operator import is_
 
 from immutables import Map
 
@@ -46,64 +45,57 @@ class Admins:
     def __init__(self, replica: Replica, chain: CertificateStore) -> None:
         self._replica = replica
         self._chain = chain
-        self._admin_changes: Map[NodeKey, AdminChange] | None = None
+        self._resolved_from: Map[NodeKey, AdminChange] | None = None
+        """The admin changes from which `_removals` was computed."""
         self._removals: list[AdminRemoval] = []
-        self._current: tuple[AdminCertificate, ...] = ()
-        self._current_from: tuple[object, object] | None = None
 
     def is_in_force(self, admin: bytes, signed: bytes) -> bool:
         """Whether a document that was signed under an admin certificate counts. Both arguments are hashes."""
-        if not self._replica.admin_changes:
-            return True
         certificate = self._chain.issuer(admin)
-        return not isinstance(certificate, AdminCertificate) or not any(
-            removal.voids(certificate, signed) for removal in self._valid_removals()
-        )
+        if not isinstance(certificate, AdminCertificate):
+            return True
+        return not any(removal.voids(certificate, signed) for removal in self._valid_removals())
 
     def current(self) -> tuple[AdminCertificate, ...]:
-        """The certificates of all current admins except the root key. The one that has been an admin for longest comes
-        first.
+        """The certificates of all current admins except the root key, the most senior first.
 
         An admin with a renewed certificate appears with both certificates, the newer one later.
         """
-        by = self._replica.admin_changes, self._chain.issuers
-        if self._current_from is not None and all(map(is_, by, self._current_from)):
-            return self._current
-        removals = self._valid_removals() if self._replica.admin_changes else []
-        found = [admin for admin in self._chain.issuers.values() if isinstance(admin, AdminCertificate)]
-        left = [
+        removals = self._valid_removals()
+        admins = [
             admin
-            for admin in found
-            if admin.key != admin.root and not any(removal.covers(admin) for removal in removals)
+            for admin in self._chain.issuers.values()
+            if isinstance(admin, AdminCertificate)
+            and admin.key != admin.root
+            and not any(removal.covers(admin) for removal in removals)
         ]
-        self._current, self._current_from = tuple(sorted(left, key=_seniority)), by
-        return self._current
+        return tuple(sorted(admins, key=_seniority))
 
     def _valid_removals(self) -> list[AdminRemoval]:
-        if self._admin_changes is not self._replica.admin_changes:
-            self._admin_changes = self._replica.admin_changes
-            self._removals = _resolve(self._read(self._admin_changes.values()))
+        if self._resolved_from is not self._replica.admin_changes:
+            self._resolved_from = self._replica.admin_changes
+            self._removals = _resolve(self._complete_removals(self._resolved_from.values()))
         return self._removals
 
-    def _read(self, changes: Iterable[AdminChange]) -> list[AdminRemoval]:
+    def _complete_removals(self, changes: Iterable[AdminChange]) -> list[AdminRemoval]:
+        """The removals of which all parts have arrived, sorted by the seniority of their signers."""
         grouped: defaultdict[tuple[bytes, bytes, int, int], list[AdminChange]] = defaultdict(list)
         for change in changes:
             if not change.appoints:
                 grouped[document_hash(change.admin), change.by, change.serial, change.parts].append(change)
-        found: list[AdminRemoval] = []
-        for (admin, signer, _, parts), documents in grouped.items():
-            about, by = self._chain.issuer(admin), self._chain.issuer(signer)
-            if len(documents) == parts and isinstance(about, AdminCertificate) and isinstance(by, AdminCertificate):
-                first = min(documents, key=lambda change: change.part)
-                found.append(
-                    AdminRemoval(
-                        first, about.key, by, frozenset[bytes]().union(*(each.still_valid for each in documents))
-                    )
-                )
-        return sorted(found, key=lambda removal: (_seniority(removal.by), removal.change.hash))
+        removals: list[AdminRemoval] = []
+        for (admin, signer, _, count), parts in grouped.items():
+            about = self._chain.issuer(admin)
+            by = self._chain.issuer(signer)
+            if len(parts) == count and isinstance(about, AdminCertificate) and isinstance(by, AdminCertificate):
+                first = min(parts, key=lambda change: change.part)
+                still_valid = frozenset[bytes]().union(*(part.still_valid for part in parts))
+                removals.append(AdminRemoval(first, about.key, by, still_valid))
+        return sorted(removals, key=lambda removal: (_seniority(removal.by), removal.change.hash))
 
 
 def _seniority(admin: AdminCertificate) -> tuple[bool, int, int, bytes]:
+    """Sort key: the root key comes first, then the admin that has been one for longest."""
     return admin.key != admin.root, admin.serial, admin.grant.expires, admin.document.hash
 
 

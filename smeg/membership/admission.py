@@ -1,7 +1,10 @@
-"""Admission of new nodes: the checks that a peer makes before it countersigns. Each refusal has its own code.
+"""Admission: a node with a token asks a peer to let it join, and the peer countersigns its certificate or refuses.
+
+`countersign` has the checks in order, and each refusal has its own code. The joining node (`smeg/local/joining.py`)
+then publishes its first record, and becomes a member like any other node whose documents arrive.
 
 Any peer that still sees a use left may admit a node, so no particular node has to be up. A peer counts its own
-countersignatures at once, so it never gives away one use twice.
+countersignatures immediately, so it never gives away one use twice.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ from smeg.membership.roster import Roster
 from smeg.model.enforced_rules import SETTING
 from smeg.wire import Word, chunks, pack
 
-BEHIND = 600
+MAX_CLOCK_LAG = 600
 """seconds by which a peer's clock may be behind the clock of an admin whose tokens it accepts."""
 _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
@@ -73,12 +76,15 @@ class Admission:
         return self.countersign(request[:-1], request[-1], curve)
 
     def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
-        """The payloads for a node that was admitted. They include its documents from an earlier membership, because its
-        counter has to continue above theirs. They also include the rules, so that it lets nobody in without them."""
-        parts = (each for each in self._replica.admin_documents.values() if isinstance(each, SettingPart))
-        rules = dict.fromkeys(
-            raw for each in parts if each.setting == SETTING for raw in self._chain.with_issuers(each)
-        )
+        """The payloads for a node that was admitted: its certificates, and before them
+
+        - the rules of the mesh, so that the node enforces them from its first tunnel on;
+        - its documents from an earlier membership, because its counter has to continue above theirs.
+        """
+        rules: dict[bytes, None] = {}
+        for document in self._replica.admin_documents.values():
+            if isinstance(document, SettingPart) and document.setting == SETTING:
+                rules.update(dict.fromkeys(self._chain.with_issuers(document)))
         earlier = (*self._replica.statements(certified.node), *self._replica.sorted_annexes(certified.node)[-1:])
         certificates = self._chain.ancestry([certified.credential])
         return chunks(Word.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
@@ -101,12 +107,11 @@ class Admission:
             raise RemoteError("malformed", "the request to join has no node certificate")
         invite = self._chain.check_request(certificate, attached)
         self._check_keys(certificate, proof, curve)
-        self._check_removes(certificate)
-        known = self._chain.credential_of(certificate.document.hash)
-        if known is not None:
-            # The node asks a second time.
-            return known
-        self._check_policy(certificate, invite)
+        self._check_earlier_membership(certificate)
+        admitted_before = self._chain.countersigned(certificate.document.hash)
+        if admitted_before is not None:
+            return admitted_before
+        self._check_token(certificate, invite)
         signed = new_countersignature(certificate.document, own.credential, self._wall(), self._identity)
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
@@ -114,7 +119,7 @@ class Admission:
 
     def _own_certified(self) -> CertifiedNode:
         certified = self._chain.certified(self.credential) if self.credential else None
-        if certified is None or self._roster.get(certified.node) is None:
+        if certified is None or certified.node not in self._roster.members:
             raise RemoteError("not-a-member", "the node that was asked is not a member itself", "ask another member")
         if certified.role is not Role.PEER:
             raise RemoteError(
@@ -138,9 +143,9 @@ class Admission:
             ):
                 raise RemoteError("key-taken", "another member has this WireGuard or CURVE key")
 
-    def _check_policy(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
+    def _check_token(self, certificate: NodeCertificate, invite: InviteCertificate) -> None:
         wall = self._wall()
-        if wall < invite.serial - BEHIND:
+        if wall < invite.serial - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
         if invite.deadline < wall:
@@ -152,7 +157,7 @@ class Admission:
             raise RemoteError(
                 "token-revoked", "this token was cancelled, or a node that had used it was evicted", _GET_NEW_TOKEN
             )
-        if not self._roster.is_by_admin(invite):
+        if not self._roster.admins.is_in_force(invite.issuer, invitation):
             raise RemoteError(
                 "token-revoked", "the admin who created this token is no longer an admin", "ask another admin"
             )
@@ -161,11 +166,11 @@ class Admission:
                 "token-used", f"this token has no uses left ({invite.uses} of {invite.uses})", _GET_NEW_TOKEN
             )
 
-    def _check_removes(self, certificate: NodeCertificate) -> None:
-        evictions, leave = self._replica.evictions(certificate.key), self._replica.leaves.get(certificate.key)
-        eviction = max(evictions, key=lambda each: each.serial, default=None)
+    def _check_earlier_membership(self, certificate: NodeCertificate) -> None:
+        eviction = max(self._replica.evictions(certificate.key), key=lambda each: each.serial, default=None)
         if eviction is not None and eviction.serial >= certificate.serial:
             raise MembershipEnded(eviction, "evicted", "this node was evicted", "ask an admin for a new invitation")
+        leave = self._replica.leaves.get(certificate.key)
         if leave is not None and leave.serial > certificate.serial:
             raise MembershipEnded(
                 leave, "old-serial", "this certificate is older than one that has ended", "join again"

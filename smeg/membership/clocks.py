@@ -6,6 +6,9 @@ others go on as before.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+from statistics import median_high, median_low
+
 from smeg import messages as m
 from smeg.clock import APART, KEEP_RIGHT, difference, how_to_set
 from smeg.core import Message
@@ -16,9 +19,9 @@ from smeg.wire import Word, expect, pack
 
 CODE = "clock-differs"
 MAX_SAMPLES = 16
-"""members whose clocks are remembered."""
+"""members whose clocks are compared."""
 SAMPLE_LIFETIME = 3600.0
-"""seconds for which each one is remembered."""
+"""seconds."""
 _BYTES = 8
 
 
@@ -27,18 +30,24 @@ def time_payload(wall: int) -> bytes:
     return pack(Word.CLOCK, [wall.to_bytes(_BYTES, "big")])
 
 
+@dataclass(frozen=True, slots=True)
+class _Sample:
+    received_at: float
+    ahead: int
+    """seconds by which this host's clock was ahead of the other member's."""
+
+
 class Clocks:
     """In all methods `wall` is in seconds since 1970, and `now` in monotonic seconds."""
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
-        self._ahead: dict[NodeKey, tuple[float, int]] = {}
-        """By member: when it sent its time, and how many seconds this host's clock was ahead of it."""
+        self._samples: dict[NodeKey, _Sample] = {}
+        """By member, the oldest first."""
         self._wall_at_zero = 0.0
         """The time on this host's clock when the monotonic clock was at 0."""
-        self._differs = False
-        self._certain = False
-        """Whether more than one other member has sent its time."""
+        self._alarm_is_on = False
+        self._has_several_samples = False
 
     def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> list[Message]:
         """Compare this clock with the time that another member has sent. Returns the alarm if it begins, changes or
@@ -50,28 +59,31 @@ class Clocks:
         if abs(wall - now - self._wall_at_zero) > APART:
             # This host's clock was set, so earlier comparisons with it are void.
             self._wall_at_zero = wall - now
-            self._ahead.clear()
-        self._ahead.pop(sender, None)
-        self._ahead[sender] = now, wall - theirs
-        self._ahead = {
-            node: each for node, each in [*self._ahead.items()][-MAX_SAMPLES:] if each[0] > now - SAMPLE_LIFETIME
-        }
-        ordered = sorted(each for _, each in self._ahead.values())
-        low, high = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]
-        # An even number of values has two in the middle. This clock is doubted only if more than half of the others
-        # differ from it in the same direction.
-        ahead = max(low, min(high, 0))
-        differed, was_certain = self._differs, self._certain
-        self._differs, self._certain = abs(ahead) > APART, len(ordered) > 1
-        if not self._differs:
-            return [m.AlarmOver(self._mesh, CODE)] if differed else []
-        is_new = not differed or self._certain != was_certain
-        return [m.Alarm(self._mesh, _differing(ahead, self._certain))] if is_new else []
+            self._samples.clear()
+        self._samples.pop(sender, None)
+        self._samples[sender] = _Sample(now, wall - theirs)
+        newest = list(self._samples.items())[-MAX_SAMPLES:]
+        self._samples = {node: sample for node, sample in newest if sample.received_at > now - SAMPLE_LIFETIME}
+        return self._update_alarm()
 
+    def _update_alarm(self) -> list[Message]:
+        differences = [sample.ahead for sample in self._samples.values()]
+        # An even number of values has two medians. The value between them that is nearest to 0 counts. So the alarm
+        # needs more than half of the other clocks to differ in the same direction.
+        ahead = max(median_low(differences), min(median_high(differences), 0))
+        was_on = self._alarm_is_on
+        had_several_samples = self._has_several_samples
+        self._alarm_is_on = abs(ahead) > APART
+        self._has_several_samples = len(differences) > 1
+        if not self._alarm_is_on:
+            return [m.AlarmOver(self._mesh, CODE)] if was_on else []
+        if was_on and self._has_several_samples == had_several_samples:
+            return []
+        return [m.Alarm(self._mesh, self._problem(ahead))]
 
-def _differing(ahead: int, certain: bool) -> Problem:
-    if not certain:
-        message = f"this host's clock is {difference(ahead)}, compared with that of another member"
-        return Problem(CODE, message, f"see which of the two is wrong, and set that one; {KEEP_RIGHT}")
-    message = f"this host's clock is {difference(ahead)}, compared with those of most other members"
-    return Problem(CODE, message, how_to_set(ahead))
+    def _problem(self, ahead: int) -> Problem:
+        if not self._has_several_samples:
+            message = f"this host's clock is {difference(ahead)}, compared with that of another member"
+            return Problem(CODE, message, f"see which of the two is wrong, and set that one; {KEEP_RIGHT}")
+        message = f"this host's clock is {difference(ahead)}, compared with those of most other members"
+        return Problem(CODE, message, how_to_set(ahead))

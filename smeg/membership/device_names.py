@@ -26,19 +26,17 @@ def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | 
 
     `devices` are those that `members` vouch for. Raises `LocalError` (`ambiguous-node`).
     """
-    named = [
-        (address, f"{client.name}.{members[peer].record.name}")
-        for address, (peer, client) in devices.items()
-        if text.lower()
-        in (client.name, str(address), *(f"{client.name}.{label}" for label in _names_of(members[peer])))
-    ]
-    if not named or any(text in _names_of(member) for member in members.values()):
+    matches: dict[IPv6Address, str] = {}
+    for address, (peer, client) in devices.items():
+        full_names = [f"{client.name}.{name}" for name in _names_of(members[peer])]
+        if text.lower() in (client.name, str(address), *full_names):
+            matches[address] = full_names[0]
+    if not matches or any(text in _names_of(member) for member in members.values()):
         return None
-    if len(named) > 1:
-        could = ", ".join(full for _, full in named[:5])
-        message = f"{text!r} could be any of the devices {could}"
+    if len(matches) > 1:
+        message = f"{text!r} could be any of the devices {', '.join(list(matches.values())[:5])}"
         raise LocalError("ambiguous-node", message, "give one of these, or an address")
-    return named[0][0]
+    return next(iter(matches))
 
 
 def _names_of(member: Member) -> tuple[str, ...]:
@@ -56,7 +54,8 @@ class DeviceNames:
         """Replace all devices. Returns whether that changes anything."""
         if devices == self._devices:
             return False
-        self._devices, self._by_name = devices, {}
+        self._devices = devices
+        self._by_name = {}
         for address, (peer, client) in devices.items():
             # A peer never gives one name to two devices.
             self._by_name.setdefault(client.name, {})[peer] = address
@@ -74,5 +73,7 @@ class DeviceNames:
 
     def at(self, address: IPv6Address) -> tuple[NodeKey, str] | None:
         """The peer of the device with this address, and the name that it gave the device."""
-        found = self._devices.get(address)
-        return (found[0], found[1].name) if found is not None else None
+        if address not in self._devices:
+            return None
+        peer, client = self._devices[address]
+        return peer, client.name

@@ -9,17 +9,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from enum import StrEnum
 from hashlib import blake2b
 from typing import Any
 
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry
-from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate, NodeCertificate
+from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import (
     HISTORY_LISTS,
     AdminChange,
+    AdminDocument,
     HistoryList,
     InviteEnd,
     LastingEviction,
@@ -28,20 +30,27 @@ from smeg.documents.removes import (
     history_list_key,
 )
 from smeg.documents.signing import document_hash
-from smeg.membership.certificate_store import certificates
 from smeg.membership.ledger import Ledger
 from smeg.model.enforced_rules import SETTING
 
-ADDED, REMOVED, CHANGED, RULES = "admin-added", "admin-removed", "changed", "rules-changed"
+
+class HistoryEvent(StrEnum):
+    ADMITTED = "admitted"
+    CHANGED = "changed"
+    """An admin has renewed or changed the certificate of a node."""
+    EVICTED = "evicted"
+    LEFT = "left"
+    ADMIN_ADDED = "admin-added"
+    ADMIN_REMOVED = "admin-removed"
+    TOKEN_CANCELLED = "token-cancelled"
+    RULES_CHANGED = "rules-changed"
 
 
 @dataclass(frozen=True, slots=True)
 class HistoryEntry:
     at: int
     """seconds since 1970, by the clock of the signer; 0 if the document does not say, as in release 1."""
-    what: str
-    """`admitted`, `changed`, `evicted`, `left`, `admin-added`, `admin-removed`, `token-cancelled` or
-    `rules-changed`."""
+    what: HistoryEvent
     about: bytes
     """The key of the node or admin. For a token, the first 8 bytes of the invite's hash."""
     by: bytes
@@ -51,83 +60,90 @@ class HistoryEntry:
     @property
     def id(self) -> bytes:
         """The same on all members. If a later entry replaces this one, it has the same id."""
-        by = self.by if self.what in (ADDED, REMOVED) else b""
+        by = self.by if self.what in (HistoryEvent.ADMIN_ADDED, HistoryEvent.ADMIN_REMOVED) else b""
         return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
 
 
 def entries(ledger: Ledger) -> list[HistoryEntry]:
     """All entries, the oldest first."""
-    found = [*_node_entries(ledger), *_admin_entries(ledger)]
-    return sorted(found, key=lambda entry: (entry.at, entry.what, entry.about, entry.by))
+    unsorted = [*_node_entries(ledger), *_admin_entries(ledger)]
+    return sorted(unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.by))
 
 
 def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
     """The entries for nodes that were admitted, were changed, or left."""
-    for node, record in ledger.replica.records.items():
-        certified = ledger.chain.certified(record.credential)
+    for node in ledger.replica.records:
+        certified = ledger.roster.certified(node)
         if certified is None:
             continue
-        read = [ledger.verifier.read(raw) for raw in certificates(certified, ledger.mesh)]
-        certificate, admin = read[0], ledger.chain.issuer(certified.admin)
-        assert isinstance(certificate, NodeCertificate)
-        assert isinstance(admin, AdminCertificate)
-        countersigner, renewal = certified.countersigner or admin.key, certificate.renewal
-        last = read[-1]
-        at = last.at if isinstance(last, Countersignature) else certified.serial
-        yield HistoryEntry(at, "admitted", node, countersigner)
+        admin = ledger.chain.issuers[certified.admin]
+        credential = ledger.verifier.read(certified.raw_certificates[-1])
+        at = credential.at if isinstance(credential, Countersignature) else certified.serial
+        yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key)
+        renewal = ledger.chain.node_certificate(certified).renewal
         if renewal is not None:
-            rekeyed = ", new WireGuard key" if renewal.former is not None else ""
-            yield HistoryEntry(renewal.at, CHANGED, node, admin.key, _describe_grant(certified.grant) + rekeyed)
+            detail = _describe_grant(certified.grant) + (", new WireGuard key" if renewal.former is not None else "")
+            yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, node, admin.key, detail)
     for node, leave in ledger.replica.leaves.items():
-        yield HistoryEntry(leave.at, "left", node, node)
+        yield HistoryEntry(leave.at, HistoryEvent.LEFT, node, node)
 
 
 def _admin_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
     """The entries for documents that admins and the root key have signed."""
     appointed = set()
     for document in ledger.replica.admin_documents.values():
-        by = ledger.chain.issuer(document.by)
-        at, signer = document.at, by.key if by is not None else b""
-        # Of a change with several parts, only the first one is an entry.
-        match document:
-            case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
-                appointed.update([about.key] if document.appoints else [])
-                yield HistoryEntry(at or about.serial, ADDED if document.appoints else REMOVED, about.key, signer)
-            case SettingPart(part=0) if document.setting == SETTING:
-                yield HistoryEntry(at, RULES, signer, signer, f"version {document.serial}")
-            case InviteEnd():
-                invite = ledger.chain.issuer(document.invite)
-                expired = isinstance(invite, InviteCertificate) and is_expiry(document, invite)
-                detail = "it had expired" if expired else ""
-                yield HistoryEntry(at, "token-cancelled", document.invite[:PREFIX_BYTES], signer, detail)
-            case NodeEviction() if not isinstance(document, LastingEviction):
-                yield HistoryEntry(at, "evicted", document.node, signer, document.reason)
+        entry = _admin_entry(ledger, document)
+        if entry is not None:
+            yield entry
+            if entry.what is HistoryEvent.ADMIN_ADDED:
+                appointed.add(entry.about)
     for admin in ledger.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
             appointed.add(admin.key)
-            yield HistoryEntry(admin.serial, ADDED, admin.key, admin.root)
+            yield HistoryEntry(admin.serial, HistoryEvent.ADMIN_ADDED, admin.key, admin.root)
+
+
+def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None:
+    """None if the history does not list this document. Of a change with several parts, it lists only the first."""
+    by = ledger.chain.issuer(document.by)
+    signer = by.key if by is not None else b""
+    match document:
+        case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
+            event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
+            return HistoryEntry(document.at or about.serial, event, about.key, signer)
+        case SettingPart(part=0) if document.setting == SETTING:
+            return HistoryEntry(document.at, HistoryEvent.RULES_CHANGED, signer, signer, f"version {document.serial}")
+        case InviteEnd():
+            invite = ledger.chain.issuer(document.invite)
+            detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
+            token = document.invite[:PREFIX_BYTES]
+            return HistoryEntry(document.at, HistoryEvent.TOKEN_CANCELLED, token, signer, detail)
+        case NodeEviction() if not isinstance(document, LastingEviction):
+            return HistoryEntry(document.at, HistoryEvent.EVICTED, document.node, signer, document.reason)
+    return None
 
 
 def _describe_grant(grant: Grant) -> str:
-    exit_too = ", exit" if grant.exit else ""
-    return f"{grant.role.value}{exit_too}{''.join(f', {prefix}' for prefix in grant.prefixes)}"
+    exit_right = ["exit"] if grant.exit else []
+    return ", ".join([grant.role.value, *exit_right, *map(str, grant.prefixes)])
 
 
-def ids(found: Iterable[HistoryEntry]) -> frozenset[bytes]:
-    """The ids of the entries that an admin lists. Changes are not listed: nobody can leave one out, because the record
-    of the node names the new certificate. Changed rules are not either, because older versions do not know them."""
-    return frozenset(entry.id for entry in found if entry.what not in (CHANGED, RULES))
+def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
+    """The ids of the entries that an admin lists.
+
+    `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
+    `RULES_CHANGED` is not listed, because older releases do not know it.
+    """
+    unlisted = (HistoryEvent.CHANGED, HistoryEvent.RULES_CHANGED)
+    return frozenset(entry.id for entry in history if entry.what not in unlisted)
 
 
-def lacking(ledger: Ledger, found: Iterable[HistoryEntry]) -> tuple[int, int]:
-    """How many entries in the lists of the admins are missing here, and when the newest list was signed (0 if there is
-    none)."""
-    admins, documents = ledger.roster.admins(), ledger.replica.admin_documents
+def _signed_lists(ledger: Ledger) -> list[HistoryList]:
+    """The lists of entries that the current admins have signed."""
+    admins = ledger.roster.admins.current()
     keys = (history_list_key(admin.key, part) for admin in admins for part in range(1, HISTORY_LISTS + 1))
-    lists = [each for each in map(documents.get, keys) if isinstance(each, HistoryList)]
-    listed = {entry for each in lists for entry in each.entries}
-    return len(listed - ids(found)), max((each.at for each in lists), default=0)
+    return [each for each in map(ledger.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
 
 
 def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
@@ -138,47 +154,49 @@ def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
     """
     if admin.key == admin.root or NodeKey(admin.key) in ledger.replica.records:
         return ""
-    found = []
+    names = []
     for record in ledger.replica.records.values():
         certified = ledger.chain.certified(record.credential)
         if certified is not None and certified.countersigner is None and certified.serial == admin.serial:
-            found.append(record.name)
-    return found[0] if len(found) == 1 else ""
+            names.append(record.name)
+    return names[0] if len(names) == 1 else ""
 
 
 def documents(ledger: Ledger) -> list[bytes]:
     """All documents from which the history follows. Issuers' certificates come before what they issued."""
     replica = ledger.replica
-    of_admins, leaves = replica.admin_documents.values(), replica.leaves.values()
-    roots = [record.credential for record in replica.records.values()]
-    roots += [document.by for document in of_admins]
-    signed = [statement.raw for statement in (*replica.records.values(), *of_admins, *leaves)]
-    return [*ledger.chain.ancestry(roots), *signed]
+    signers = [record.credential for record in replica.records.values()]
+    signers += [document.by for document in replica.admin_documents.values()]
+    statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
+    return [*ledger.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
 
 def history_as_json(ledger: Ledger) -> dict[str, Any]:
-    """The history as JSON values."""
-    found = entries(ledger)
-    missing, at = lacking(ledger, found)
+    """The history as JSON values. `missing` counts the entries that admins have listed and that this ledger lacks.
+    `listed` is the time of the newest list, or 0."""
+    history = entries(ledger)
+    lists = _signed_lists(ledger)
+    missing = {entry for each in lists for entry in each.entries} - listed_ids(history)
+    listed_at = max((each.at for each in lists), default=0)
     records = ledger.replica.records
     admins = [admin for admin in ledger.chain.issuers.values() if isinstance(admin, AdminCertificate)]
-    others: dict[bytes, str] = {admin.key: _founder(ledger, admin) or "an admin key" for admin in admins}
-    others |= {admin.root: "the root key" for admin in admins}
+    key_names: dict[bytes, str] = {admin.key: _founder(ledger, admin) or "an admin key" for admin in admins}
+    key_names |= {admin.root: "the root key" for admin in admins}
 
     def name_of(key: bytes) -> str:
         record = records.get(NodeKey(key))
-        return record.name if record is not None else others.get(key, "")
+        return record.name if record is not None else key_names.get(key, "")
 
     rows = [
         {
             "at": entry.at,
-            "what": entry.what,
+            "what": entry.what.value,
             "name": name_of(entry.about),
             "id": node_id(NodeKey(entry.about)),
             "by": name_of(entry.by),
             "signer": node_id(NodeKey(entry.by)),
             "detail": entry.detail,
         }
-        for entry in found
+        for entry in history
     ]
-    return {"mesh": ledger.mesh, "entries": rows, "missing": missing, "listed": at}
+    return {"mesh": ledger.mesh, "entries": rows, "missing": len(missing), "listed": listed_at}

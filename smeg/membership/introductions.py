@@ -1,7 +1,8 @@
-"""A node introduces itself to a member that may not know it: it sends its certificates and its record (`PRESENT`).
+"""Introductions: a node sends its certificates and its record (`PRESENT`) to a member that may not know it.
 
-A member is answered with all documents of the mesh, if its replica differs. A node that is no longer a member gets the
-documents that have ended its membership, because it may not know them yet.
+A node does that after it has joined or restarted (`smeg/local/contacts.py`), and in some repair rounds. If the node is
+a member and its replica differs, it gets all documents of the mesh. If it is no longer a member, it gets the documents
+that have ended its membership, because it may not know them yet.
 """
 
 from __future__ import annotations
@@ -34,29 +35,29 @@ def presentation(digest: bytes, certificates: list[bytes], own: Record) -> bytes
 
 def current_records(ledger: Ledger, documents: Iterable[bytes]) -> list[Record]:
     """The records among these documents that are the newest of their nodes."""
-    found = []
+    records = []
     for raw in documents:
         with suppress(RemoteError):
             record = ledger.verifier.read(raw)
             if isinstance(record, Record) and ledger.replica.records.get(record.node) == record:
-                found.append(record)
-    return found
+                records.append(record)
+    return records
 
 
 def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
-    """The payloads that show the nodes of these records why they are no members. `curve` is the sender's CURVE key."""
+    """The payloads that prove why the nodes of these records are not members. `curve` is the sender's CURVE key."""
     documents: list[bytes] = []
     for record in records:
-        for document in ledger.roster.documents_against(record.node, curve):
+        for document in ledger.roster.proof_of_removal(record.node, curve):
             documents += ledger.chain.with_issuers(document)
         for witness in ledger.roster.proof_of_absence(record.node, wall):
             documents += [*ledger.chain.ancestry([witness.credential]), witness.raw]
-    return list(chunks(Word.DOCUMENTS, list(dict.fromkeys(documents)))) if documents else []
+    return list(chunks(Word.DOCUMENTS, dict.fromkeys(documents)))
 
 
 def state_for_member(ledger: Ledger, records: Iterable[Record], curve: bytes, digest: bytes) -> list[bytes]:
-    """The payloads with all documents of the mesh. Empty if the sender is no member, or has the same `digest`."""
-    members = (ledger.roster.get(record.node) for record in records)
+    """The payloads with all documents of the mesh. Empty if the sender is not a member, or has the same `digest`."""
+    members = (ledger.roster.members.get(record.node) for record in records)
     if not any(member is not None and member.certified.curve == curve for member in members):
         return []
     if digest == ledger.replica.digest.of():

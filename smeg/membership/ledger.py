@@ -1,55 +1,358 @@
-"""All signed documents of a mesh that one node holds, and what follows from them: the certificates and the members.
+"""The ledger: all signed documents of a mesh that this node has accepted, and the checks that they have to pass.
 
-A ledger takes documents in and works out the members. It sends nothing, and does not know who is alive. `fork` makes
-another ledger with the same content at next to no cost: the two share everything that neither has changed since. So
-thousands of simulated nodes fit into one process.
+`Ledger.take` handles the documents of one message, whether they come from this node, from the disk or by gossip:
+
+1. Each document is parsed, and has to name this mesh (`smeg/documents/verifier.py`).
+2. Its signature is checked, and the signer's certificates have to lead to the mesh's root key. `chain.py` verifies and
+   stores certificates.
+3. It replaces an older document of its kind about the same node, or is ignored if a newer one is known. `replica.py`
+   stores records, leaves, annexes and the documents of admins.
+4. `roster.py` works out the members again.
+
+A document that fails a check is counted by its error code and dropped. The rest of its message still counts. A ledger
+sends nothing, and does not know which members are alive.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import TypeVar
 
-from smeg.documents.verifier import Verifier
-from smeg.membership.chain import Chain
-from smeg.membership.intake import Intake, IntakeResult
+from immutables import Map
+
+from smeg.allowance import Allowances
+from smeg.documents.admin_documents import is_valid_admin_change
+from smeg.documents.annexes import Annex
+from smeg.documents.certificates import (
+    AdminCertificate,
+    Certificate,
+    Countersignature,
+    InviteCertificate,
+    NodeCertificate,
+)
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import CertifiedNode, Record
+from smeg.documents.removes import AdminChange, AdminDocument, Leave, Remove, recognise_history_list
+from smeg.documents.signing import MAX_DOCUMENT
+from smeg.documents.verifier import Verifier, check_mesh
+from smeg.errors import Problem, RemoteError
+from smeg.membership.chain import Chain, MissingDocuments
 from smeg.membership.repair import Repair
-from smeg.membership.replica import Replica
+from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
+
+RECORDS_RATE = 2.0
+"""records a second that are accepted from one author. An honest author writes at most one."""
+RECORDS_BURST = 10.0
+ANNEXES_RATE = 64.0
+"""annexes a second that are accepted from one author."""
+ANNEXES_BURST = 1024.0
+"""A node that lacks all annexes of one author can accept them all at once."""
+ANNEX_BYTES_RATE = 32 * 1024.0
+"""bytes of annexes a second from one author. A connection carries eight times as much, because each node passes them
+on to several others."""
+ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
+MAX_AUTHORS = 1024
+"""authors whose rates are tracked."""
+RETRYABLE = frozenset({"missing-documents", "no-credential", "unknown-node"})
+"""The error codes of documents that may be accepted once other documents have arrived."""
+DOUBLE_COUNTER = "double-counter"
+"""The code of the alarm about a node that has used one counter for two documents."""
+S = TypeVar("S", bound=Record | Remove | Annex)
+
+
+@dataclass(slots=True)
+class LedgerChanges:
+    """The effects that the documents of one message had on a ledger."""
+
+    changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
+    """The accepted records and removes, by node. The list is empty if documents about the node were only dropped."""
+    annexes: list[Annex] = field(default_factory=list)
+    """The accepted annexes, oldest first."""
+    certificates: list[bytes] = field(default_factory=list)
+    """The raw certificates that were stored since the last message, issuers first."""
+    newly_certified: set[NodeKey] = field(default_factory=set)
+    """Nodes with a new credential, which the other members may not have yet."""
+    obsolete: list[bytes] = field(default_factory=list)
+    """Hashes of the documents that were replaced or dropped."""
+    incomplete: set[NodeKey] = field(default_factory=set)
+    """Nodes whose certificates are missing. The sender can be asked for them."""
+    waiting: list[bytes] = field(default_factory=list)
+    """Raw documents that were refused with a `RETRYABLE` code."""
+    alarms: list[Problem] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The documents of one message by kind, and their effects so far."""
+
+    received_at: float | None
+    """monotonic seconds. None for documents from the disk or from this node."""
+    certificates: dict[bytes, Certificate] = field(default_factory=dict)
+    """By hash."""
+    records: list[Record] = field(default_factory=list)
+    removes: list[Leave | AdminDocument] = field(default_factory=list)
+    annexes: list[Annex] = field(default_factory=list)
+    changes: LedgerChanges = field(default_factory=LedgerChanges)
 
 
 class Ledger:
     def __init__(self, mesh: str, verifier: Verifier) -> None:
+        self.mesh = mesh
         self.verifier = verifier
         self.replica = Replica()
         self.chain = Chain(mesh, verifier)
         self.roster = Roster(mesh, self.replica, self.chain)
         self.chain.is_confirmed = self.roster.removals.is_confirmed
-        self.intake = Intake(mesh, self.replica, self.chain, verifier)
         self.repair = Repair(self.replica, self.chain)
+        self.refused: Counter[str] = Counter()
+        """The number of refused documents, by error code."""
+        self._reported_counters: Map[NodeKey, int] = Map()
+        """By node: the highest counter for which `DOUBLE_COUNTER` was raised."""
+        self._record_rates = Allowances(RECORDS_RATE, RECORDS_BURST, None, MAX_AUTHORS)
+        self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
+        self._annex_byte_rates = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
 
     @property
-    def mesh(self) -> str:
-        return self.chain.mesh
-
-    def take(self, documents: Iterable[bytes], wall: int, now: float | None = None) -> IntakeResult:
-        """Take in all documents that pass the checks, and judge the nodes that they concern. `wall` is in seconds since
-        1970.
-
-        With `now`, in monotonic seconds, the rate of each author is limited.
-        """
-        taken = self.intake.take(documents, now)
-        if taken.changed:
-            self.roster.update(taken.changed, wall)
-        return taken
+    def intake(self) -> Ledger:
+        return self
 
     def fork(self) -> Ledger:
-        """Make another ledger with the same content and the same verifier. It changes on its own."""
-        made = Ledger.__new__(Ledger)
-        made.verifier = self.verifier
-        made.replica = self.replica.fork()
-        made.chain = self.chain.fork()
-        made.roster = self.roster.fork(made.replica, made.chain)
-        made.chain.is_confirmed = made.roster.removals.is_confirmed
-        made.intake = self.intake.fork(made.replica, made.chain)
-        made.repair = Repair(made.replica, made.chain)
-        return made
+        """Make an independent ledger with the same documents. The two share all memory that neither changes, so
+        thousands of simulated nodes fit into one process."""
+        forked = Ledger(self.mesh, self.verifier)
+        forked.replica.copy_from(self.replica)
+        forked.chain.copy_from(self.chain)
+        forked.roster.copy_from(self.roster)
+        forked._reported_counters = self._reported_counters
+        return forked
+
+    def take(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> LedgerChanges:
+        """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.
+
+        Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited. A
+        later repair brings the documents that came too fast.
+        """
+        batch = self._parse(documents, received_at)
+        self._accept_certificates(batch)
+        # The newest record or annex comes first, so that older ones are neither verified nor passed on.
+        for record in sorted(batch.records, key=lambda record: record.counter, reverse=True):
+            self._try_statement(self._accept_record, record, batch)
+        # Removes come after the records, because a leave counts only for a known node.
+        for remove in batch.removes:
+            self._try_statement(self._accept_remove, remove, batch)
+        for annex in sorted(batch.annexes, key=lambda annex: annex.counter, reverse=True):
+            self._try_statement(self._accept_annex, annex, batch)
+        changes = batch.changes
+        self._drop_displaced_nodes(changes)
+        changes.certificates = self.chain.pop_new()
+        changes.obsolete += self.replica.pop_obsolete()
+        changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
+        if changes.changed:
+            self.roster.update(changes.changed, wall)
+        return changes
+
+    def _parse(self, documents: Iterable[bytes], received_at: float | None) -> _Batch:
+        batch = _Batch(received_at)
+        for raw in documents:
+            try:
+                statement = self.verifier.read(raw)
+                check_mesh(statement, self.mesh)
+            except RemoteError as error:
+                self.refused[error.problem.code] += 1
+                continue
+            match statement:
+                case Record():
+                    batch.records.append(statement)
+                case Leave() | AdminDocument():
+                    batch.removes.append(statement)
+                case Annex():
+                    batch.annexes.append(statement)
+                case _:
+                    batch.certificates[statement.document.hash] = statement
+        return batch
+
+    def _try_statement(self, accept: Callable[[S, _Batch], None], statement: S, batch: _Batch) -> None:
+        try:
+            accept(statement, batch)
+        except RemoteError as error:
+            if error.problem.code in RETRYABLE:
+                batch.changes.waiting.append(statement.raw)
+            if isinstance(error, MissingDocuments):
+                batch.changes.incomplete.add(statement.node)
+            else:
+                self.refused[error.problem.code] += 1
+
+    # Certificates.
+
+    def _accept_certificates(self, batch: _Batch) -> None:
+        # A countersignature stores its node certificate, too, so node certificates come later. The invitations of
+        # other nodes are only stored with the nodes that have used them.
+        passes: list[tuple[type[Certificate], ...]] = [(AdminCertificate, Countersignature), (NodeCertificate,)]
+        if batch.received_at is None:
+            passes.append((InviteCertificate,))
+        for kinds in passes:
+            for digest, certificate in batch.certificates.items():
+                if isinstance(certificate, kinds) and digest not in self.chain:
+                    self._try_certificate(certificate, batch)
+
+    def _try_certificate(self, certificate: Certificate, batch: _Batch) -> None:
+        try:
+            match certificate:
+                case AdminCertificate():
+                    self.chain.verify_admin(certificate.document.hash, batch.certificates)
+                case InviteCertificate():
+                    self.chain.verify_invite(certificate, batch.certificates)
+                case _:
+                    self.chain.establish(certificate.document.hash, batch.certificates)
+        except RemoteError as error:
+            if error.problem.code in RETRYABLE:
+                batch.changes.waiting.append(certificate.document.raw)
+            else:
+                self.refused[error.problem.code] += 1
+
+    def _drop_displaced_nodes(self, changes: LedgerChanges) -> None:
+        """Drop the nodes whose credentials the chain has dropped, because their invitation was used far too often."""
+        for certified in self.chain.pop_displaced():
+            changes.obsolete += [certified.credential, certified.certificate]
+            record = self.replica.records.get(certified.node)
+            if record is not None and record.credential == certified.credential:
+                self.replica.drop_node(certified.node)
+                changes.changed[certified.node] = []
+                changes.newly_certified.discard(certified.node)
+
+    # Records and annexes.
+
+    def _accept_record(self, record: Record, batch: _Batch) -> None:
+        previous = self.replica.records.get(record.node)
+        if previous is not None and (previous.hash == record.hash or record.counter < previous.counter):
+            return
+        # The first record of a node is not limited.
+        limited_at = batch.received_at if previous is not None else None
+        if limited_at is not None and not self._record_rates.holds(record.node, limited_at):
+            raise RemoteError("author-rate", "this author writes too many records")
+        if not self.verifier.signed(record, record.node):
+            raise RemoteError("bad-signature", "the record is not signed by its node")
+        certified = self.chain.establish(record.credential, batch.certificates)
+        if certified.node != record.node:
+            raise RemoteError("wrong-credential", "the record uses the credential of another node")
+        outcome = self.replica.add(record)
+        if limited_at is not None:
+            # The author is charged only now. Otherwise others could use up its allowance with forged records.
+            self._record_rates.take(record.node, limited_at)
+        if outcome.is_conflict:
+            message = f"{record.name} published two records with counter {record.counter}"
+            self._report_double_counter(record, message, batch.changes)
+        if not outcome.is_stored:
+            return
+        self._note_replacement(previous, record, batch.changes)
+        if previous is None or previous.credential != record.credential:
+            batch.changes.newly_certified.add(record.node)
+        if previous is not None and previous.credential != record.credential:
+            batch.changes.obsolete += self._drop_if_renewed(previous.credential, certified)
+
+    def _drop_if_renewed(self, old_credential: bytes, new: CertifiedNode) -> list[bytes]:
+        """Drop a credential that was renewed. Returns the hashes of the dropped documents.
+
+        If the node has joined again with another invitation, the old credential stays as a use of the first one.
+        """
+        old = self.chain.certified(old_credential)
+        if old is None or old.joined_with != new.joined_with:
+            return []
+        return self.chain.drop_unused(old_credential, self._is_in_use)
+
+    def _is_in_use(self, certified: CertifiedNode) -> bool:
+        """Whether the node's record names this credential. A node that was just admitted has no record yet."""
+        record = self.replica.records.get(certified.node)
+        return record is None or record.credential == certified.credential
+
+    def _accept_annex(self, annex: Annex, batch: _Batch) -> None:
+        record = self.replica.records.get(annex.node)
+        if record is None:
+            raise RemoteError("unknown-node", "the annex is from an unknown node")
+        if self.replica.compare_annex(annex) in (Outcome.KNOWN, Outcome.OLDER):
+            return
+        now = batch.received_at
+        charges = ((self._annex_rates, 1), (self._annex_byte_rates, len(annex.raw)))
+        if now is not None and not all(rate.holds(annex.node, now, amount) for rate, amount in charges):
+            raise RemoteError("author-rate", "this author writes too many annexes")
+        if not self.verifier.signed(annex, annex.node):
+            raise RemoteError("bad-signature", "the annex is not signed by its node")
+        if self.roster.is_removed(annex.node):
+            raise RemoteError("removed", "the annex is from a node that is no longer a member")
+        outcome = self.replica.attach(annex)
+        if now is not None:
+            for rate, amount in charges:
+                rate.take(annex.node, now, amount)
+        if outcome.is_conflict:
+            message = f"{record.name} published two annexes {annex.label} with counter {annex.counter}"
+            self._report_double_counter(annex, message, batch.changes)
+        if outcome.is_stored:
+            batch.changes.annexes.append(annex)
+
+    def _report_double_counter(self, statement: Record | Annex, message: str, changes: LedgerChanges) -> None:
+        if self._reported_counters.get(statement.node, 0) < statement.counter:
+            self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
+            hint = "two daemons may be running with the same state; stop one, and evict the node if this continues"
+            changes.alarms.append(Problem(DOUBLE_COUNTER, message, hint))
+
+    # Removes: leaves, evictions, and the other documents of admins.
+
+    def _accept_remove(self, remove: Leave | AdminDocument, batch: _Batch) -> None:
+        previous = self.replica.remove_under_same_key(remove)
+        if previous is not None and previous.hash == remove.hash:
+            return
+        signer = self._required_signer(remove, batch)
+        if not self.verifier.signed(remove, signer):
+            raise RemoteError("bad-signature", "the removal is not signed by its author")
+        if isinstance(remove, AdminDocument):
+            remove = recognise_history_list(remove, signer)
+            if not self._is_in_force(remove):
+                # The document is from the disk or from this node: `_required_signer` has refused all others.
+                self.replica.add_fallback(remove)
+                return
+        if not self.replica.add_remove(remove).is_stored:
+            return
+        self._note_replacement(previous, remove, batch.changes)
+        if isinstance(remove, AdminChange):
+            # Documents of a removed admin may be void now. The documents that they had replaced then count again.
+            for key in self.replica.reselect(self._is_in_force):
+                batch.changes.changed.setdefault(key, [])
+        subject = remove.subject if isinstance(remove, AdminDocument) else remove.node
+        if self.roster.is_removed(subject):
+            self.replica.drop_annexes(subject)
+
+    def _required_signer(self, remove: Leave | AdminDocument, batch: _Batch) -> bytes:
+        """The key that must have signed a remove. Raises `RemoteError` if nobody may sign it."""
+        if isinstance(remove, Leave):
+            if remove.node not in self.replica.records:
+                raise RemoteError("unknown-node", "an unknown node leaves")
+            return remove.node
+        admin = self.chain.verify_admin(remove.by, batch.certificates)
+        if isinstance(remove, AdminChange):
+            self._check_admin_change(remove, admin)
+        elif remove.node != remove.expected_key(admin.key):
+            raise RemoteError("malformed", "the removal is stored under the wrong key")
+        elif batch.received_at is not None and not self._is_in_force(remove):
+            raise RemoteError("admin-removed", "the document is by a node that is no longer an admin")
+        return admin.key
+
+    def _is_in_force(self, document: AdminDocument) -> bool:
+        return isinstance(document, AdminChange) or self.roster.admins.is_in_force(document.by, document.hash)
+
+    def _check_admin_change(self, change: AdminChange, by: AdminCertificate) -> None:
+        """Check that an admin change is about an admin, and store that admin's certificate."""
+        about = self.verifier.read(change.admin)
+        if not isinstance(about, AdminCertificate) or not is_valid_admin_change(change, about, by):
+            raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
+        self.chain.verify_admin(about.document.hash, {about.document.hash: about})
+
+    def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: LedgerChanges) -> None:
+        accepted = changes.changed.setdefault(new.node, [])
+        accepted.append(new)
+        if old is not None and self.replica.fallbacks.get(new.node) is not old:
+            changes.obsolete.append(old.hash)
+            if old in accepted:
+                accepted.remove(old)

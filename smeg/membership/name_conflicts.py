@@ -13,25 +13,28 @@ from smeg.documents.records import MAX_NAMESAKES, Member
 from smeg.model.members import Members
 from smeg.schedule import Schedule
 
-CHECK_AFTER = 1.0, 5.0
-"""seconds after which a node checks who else has its new name: when it knows some members, and when it knows all."""
+CHECK_DELAYS = (1.0, 5.0)
+"""seconds after which a node checks who else has its new name. A joining node knows some members after the first delay,
+and all after the second."""
 
 
-def name_keepers(members: Mapping[NodeKey, Member], same: Collection[NodeKey]) -> list[NodeKey]:
-    """The members that had a name before the others. `same` are all members with this name.
+def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
+    """The members that had a name before the others. `namesakes` are all members with this name.
 
     There are several if they took the name at the same moment, or if they run a release that does not say who had it
     before.
     """
-    if len(same) < 2:
-        return list(same)
-    earlier = {key: members[key].record.earlier_holders for key in same}
-    first = [
-        key
-        for key, before in earlier.items()
-        if not any(other in earlier and key not in earlier[other] for other in before)
-    ]
-    return first or list(same)
+    if len(namesakes) < 2:
+        return list(namesakes)
+    earlier_holders = {key: members[key].record.earlier_holders for key in namesakes}
+
+    def is_later(key: NodeKey) -> bool:
+        """Whether this member lists a namesake as earlier, and that namesake does not list it in turn."""
+        return any(other in earlier_holders and key not in earlier_holders[other] for other in earlier_holders[key])
+
+    keepers = [key for key in earlier_holders if not is_later(key)]
+    # If the records form a cycle, nobody was first.
+    return keepers or list(namesakes)
 
 
 class NameConflictCheck:
@@ -49,16 +52,19 @@ class NameConflictCheck:
     def poll(self, name: str, members: Members, schedule: Schedule) -> tuple[NodeKey, ...] | None:
         """The members to list in the record. None if it is not time to check."""
         if self._name != name:
-            self._name, self._check_times = name, [schedule.now + after for after in CHECK_AFTER]
+            self._name = name
+            self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
         if not self._check_times or not schedule.is_due(self._check_times[0]):
             return None
         del self._check_times[0]
-        same = [key for key, member in members.table.items() if member.record.name == name and self._is_earlier(member)]
-        return tuple(sorted(name_keepers(members, same))[:MAX_NAMESAKES])
+        namesakes = [
+            key for key, member in members.table.items() if member.record.name == name and self._is_earlier(member)
+        ]
+        return tuple(sorted(name_keepers(members, namesakes))[:MAX_NAMESAKES])
 
     def _is_earlier(self, member: Member) -> bool:
-        """A member took the name later if it lists this node, or if this node had admitted it."""
+        """Whether a member had the name before this node. It had not if it lists this node as earlier, or if it has
+        joined through this node."""
         lists_this_node = self._own in member.record.earlier_holders
-        return not lists_this_node and all(
-            certified.node != self._own for certified in member.certified.with_ancestors()
-        )
+        joined_through_this_node = any(ancestor.node == self._own for ancestor in member.certified.with_ancestors())
+        return not lists_this_node and not joined_through_this_node

@@ -1,12 +1,13 @@
-"""Members that stay although their certificates have ended.
+"""Presence: which members stay although their certificates have expired.
 
-While an admin's daemon is up, it renews the certificates of all members that are up. A member whose certificate ends
-all the same is out. Without an admin every certificate ends within a year. Then the members themselves keep the mesh
-alive: each one writes into its record which of the next few members, in the order of keys, it sees
-(`smeg.documents.presence_reports`). A member is out when one of those before it has missed it for a year.
+While an admin's daemon is up, it renews the certificates of all members that are up, and a member whose certificate
+expires is out. Without an admin, every certificate expires within a year. Then the members vouch for each other: once a
+month, each member reports in its record which of the next few members, in the order of keys, it sees
+(`smeg/local/presence_reports.py`). A member is out when another one has reported it missing for a year.
 
-A date counts only as far as two nodes agree on it: the one that was seen, and the one that saw it. So one wrong clock,
-or one member that lies, neither keeps nor removes another member.
+A date counts only as far as two nodes agree on it: the node that was seen, and the member that saw it. So one wrong
+clock, or one member that lies, can neither keep nor remove another member. Days are counted from 1970, and `wall` and
+`expires` are in seconds since 1970.
 """
 
 from __future__ import annotations
@@ -14,10 +15,11 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
+from math import inf
 
 from smeg.documents.certificates import TERM, AdminCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, read_presence_report
+from smeg.documents.presence_reports import DAY, KEY_PREFIX_BYTES, MAX_NAMED_UP, PresenceReport, read_presence_report
 from smeg.documents.records import CertifiedNode, Record
 from smeg.membership.admins import Admins
 from smeg.membership.certificate_store import CertificateStore
@@ -26,166 +28,189 @@ from smeg.membership.replica import Replica
 YEAR = TERM // DAY
 """days after which a member that nobody has seen is out."""
 MONTH = 30
-"""days between two records in which a node says which members it sees."""
-AT_MOST = 3 * YEAR
+"""days between two reports of a node."""
+MAX_ABSENCE = 3 * YEAR
 """days after which a member is out even if all others were off, too."""
-REFUSED = 2 * MONTH
-"""days. An admin that was up for so long after a certificate had ended counts as having refused to renew it."""
-EVER = 2**16
-"""A day after all that a record can name."""
-FARTHEST = 256
-"""A node can report at most so many of the nodes after it as missing."""
+RENEWAL_GRACE = 2 * MONTH
+"""days. An admin that was up for so long after a certificate had expired counts as having refused to renew it."""
+MAX_REPORTED = 256
+"""A node can report at most this many of the nodes after it as missing."""
 
 
 class Presence:
-    """Decides by the documents of a mesh which members stay. It caches what it has read until the next `refresh`."""
+    """Caches the `Sightings` of a mesh until the next `refresh`."""
 
     def __init__(self, replica: Replica, chain: CertificateStore, admins: Admins) -> None:
         self._replica = replica
         self._chain = chain
         self._admins = admins
-        self._cache: tuple[Sightings, frozenset[NodeKey]] | None = None
-        """The sightings, and the nodes that are admins. None until the certificate of a member has ended."""
-        self._cache_key: tuple[object, int] | None = None
-        """The records that were read, and the day on which they were."""
+        self._sightings: Sightings | None = None
+        """None until the certificate of a member has expired."""
+        self._refreshed_records: object = None
+        self._refreshed_day = 0
 
     def copy_from(self, other: Presence) -> None:
-        """Use the cache of another `Presence`."""
-        self._cache, self._cache_key = other._cache, other._cache_key
+        """Start from the state of another object: see `Ledger.fork`."""
+        self._sightings = other._sightings
+        self._refreshed_records = other._refreshed_records
+        self._refreshed_day = other._refreshed_day
 
-    def refresh(self, ignored: Collection[NodeKey], wall: int, force: bool) -> bool:
-        """Read the records again if one has changed, if the day is another, or if `force` is set. Returns whether they
-        were read. Records of `ignored` nodes do not count."""
-        day, before = wall // DAY, self._cache_key
-        if not force and before is not None and before[0] is self._replica.records and before[1] == day:
-            return False
-        self._cache_key, self._cache = (self._replica.records, day), self._read(ignored, wall)
-        return True
+    def is_outdated(self, wall: int) -> bool:
+        """Whether a record or the date has changed since the last `refresh`."""
+        return self._refreshed_records is not self._replica.records or self._refreshed_day != wall // DAY
+
+    def refresh(self, ignored: Collection[NodeKey], wall: int) -> None:
+        """Read the reports of all nodes again, except those of the `ignored` ones."""
+        self._sightings = self._read_reports(ignored, wall)
+        self._refreshed_records = self._replica.records
+        self._refreshed_day = wall // DAY
 
     def stays(self, certified: CertifiedNode, wall: int) -> bool:
-        """Whether a node is a member although its certificate has ended."""
+        """Whether a node is a member although its certificate has expired."""
         admin = self._chain.issuer(certified.admin)
         if is_time_limited(certified, admin if isinstance(admin, AdminCertificate) else None):
             return False
-        sightings, admins = self._cache = self._cache or self._read((), wall)
-        return sightings.stays(self._replica.records[certified.node], certified.expires, admins, wall)
+        if self._sightings is None:
+            self._sightings = self._read_reports((), wall)
+        return self._sightings.stays(self._replica.records[certified.node], certified.expires, wall)
 
     def proof(self, certified: CertifiedNode, wall: int) -> list[Record]:
         """Some of the records that prove why a node does not stay."""
-        if self._cache is None:
+        if self._sightings is None:
             return []
-        sightings, admins = self._cache
-        missing = sightings.proof(certified.node, certified.expires, admins, wall)
-        return [self._replica.records[node] for node in missing if node in self._replica.records]
+        witnesses = self._sightings.witnesses_of_absence(certified.node, certified.expires, wall)
+        return [self._replica.records[node] for node in witnesses if node in self._replica.records]
 
-    def _read(self, ignored: Collection[NodeKey], wall: int) -> tuple[Sightings, frozenset[NodeKey]]:
-        records, current = self._replica.records, self._admins.current()
-        # The key of the first admin is not the key of its node. So this node is recognised by the serial number.
-        serials = {admin.serial for admin in current if admin.key not in records}
-        admins, ended = {admin.key for admin in current if admin.key in records}, set[NodeKey]()
+    def _read_reports(self, ignored: Collection[NodeKey], wall: int) -> Sightings:
+        records = self._replica.records
+        certificates = self._admins.current()
+        admins = {admin.key for admin in certificates if admin.key in records}
+        # The key of the first admin is not the key of its node. That node is recognised by its serial number.
+        founder_serials = {admin.serial for admin in certificates if admin.key not in records}
+        expired: set[NodeKey] = set()
         for node, record in records.items():
             certified = self._chain.certified(record.credential)
             if certified is not None and certified.expires <= wall:
-                ended.add(node)
-            if certified is not None and certified.countersigner is None and certified.serial in serials:
+                expired.add(node)
+            if certified is not None and certified.countersigner is None and certified.serial in founder_serials:
                 admins.add(node)
-        return Sightings(records, ended | admins, ignored), frozenset(admins)
+        return Sightings(records, expired, admins, ignored)
 
 
 @dataclass(frozen=True, slots=True)
-class _Missed:
-    """The member `by` was up from the day `since` to the day `until`, and did not see a certain node."""
+class _Sighting:
+    """A member has seen a node on `day`. That member has been up since the day `witness_up_since`."""
 
-    by: NodeKey
+    day: int
+    witness_up_since: int
+
+
+@dataclass(frozen=True, slots=True)
+class _Absence:
+    """The member `witness` was up from the day `since` to the day `until`, and did not see a node."""
+
+    witness: NodeKey
     since: int
     until: int
 
 
 class Sightings:
-    """The days on which the nodes in `about` were seen or missed, by the records of a mesh. Records of `ignored` nodes
-    do not count."""
+    """The days on which the `expired` nodes and the `admins` were seen or missed, according to the reports in
+    `records`. Reports of `ignored` nodes do not count."""
 
     def __init__(
-        self, records: Mapping[NodeKey, Record], about: Collection[NodeKey], ignored: Collection[NodeKey] = ()
+        self,
+        records: Mapping[NodeKey, Record],
+        expired: Collection[NodeKey],
+        admins: Collection[NodeKey],
+        ignored: Collection[NodeKey],
     ) -> None:
         self._records = records
-        self._seen: defaultdict[NodeKey, list[tuple[int, int]]] = defaultdict(list)
-        """By node: the day on which it was seen, and the day since which the member that saw it was up."""
-        self._missed: defaultdict[NodeKey, list[_Missed]] = defaultdict(list)
-        self._latest = 0
-        """The latest date that two nodes have reached by their records. This host's clock cannot make it wrong."""
+        self._admins = admins
+        self._sightings: defaultdict[NodeKey, list[_Sighting]] = defaultdict(list)
+        self._absences: defaultdict[NodeKey, list[_Absence]] = defaultdict(list)
         nodes = sorted(records)
-        days: list[int] = []
-        for index, node in enumerate(nodes):
-            report = read_presence_report(records[node].presence_report)
-            if report is None or node in ignored:
+        report_days: list[int] = []
+        for index, witness in enumerate(nodes):
+            report = self._report_of(witness)
+            if report is None or witness in ignored:
                 continue
-            days.append(report.day)
-            if not report.seen:
-                continue
-            for other in _following(nodes, index, next(reversed(report.seen))):
-                if other not in about:
-                    continue
-                day = report.seen.get(other[:KEY_PREFIX_BYTES], 0)
-                if day < report.day:
-                    self._missed[other].append(_Missed(node, max(day, report.since), report.day))
-                if day:
-                    own = read_presence_report(records[other].presence_report)
-                    self._seen[other].append((day if own is None else min(day, own.day), report.since))
-        self._latest = sorted(days)[-2] if len(days) > 1 else 0
+            report_days.append(report.day)
+            for node in _reported_nodes(nodes, index, report):
+                if node in expired or node in admins:
+                    self._add_report(witness, report, node)
+        self._agreed_day = sorted(report_days)[-2] if len(report_days) > 1 else 0
+        """The latest day that the reports of two nodes have reached. It does not depend on this host's clock."""
 
-    def stays(self, record: Record, ended: int, admins: Collection[NodeKey], wall: int) -> bool:
-        """Whether the node of a record is still a member although its certificate has ended. `admins` are the nodes
-        that are admins. `ended` and `wall` are in seconds since 1970."""
+    def _report_of(self, node: NodeKey) -> PresenceReport | None:
+        return read_presence_report(self._records[node].presence_report)
+
+    def _add_report(self, witness: NodeKey, report: PresenceReport, node: NodeKey) -> None:
+        day = report.seen.get(node[:KEY_PREFIX_BYTES], 0)
+        if day < report.day:
+            self._absences[node].append(_Absence(witness, max(day, report.since), report.day))
+        if day:
+            own_report = self._report_of(node)
+            agreed = day if own_report is None else min(day, own_report.day)
+            self._sightings[node].append(_Sighting(agreed, report.since))
+
+    def stays(self, record: Record, expires: int, wall: int) -> bool:
+        """Whether the node of a record is still a member although its certificate has expired."""
         node = record.node
-        if node not in self._seen and not record.presence_report:
-            # The node runs an older version, and no node with a newer one has ever seen it.
+        if node not in self._sightings and not record.presence_report:
+            # The node runs an older release, and no node with a newer one has ever seen it.
             return False
-        if min(wall // DAY, self._latest) - self._last(node, ended // DAY, admins) >= AT_MOST:
+        if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
             return False
         # An admin stays, because it can give itself a certificate when it is back.
-        return node in admins or not self.proof(node, ended, admins, wall)
+        return node in self._admins or not self.witnesses_of_absence(node, expires, wall)
 
-    def proof(self, node: NodeKey, ended: int, admins: Collection[NodeKey], wall: int) -> list[NodeKey]:
-        """Some of the members whose records say that they have missed a node for a year."""
-        found = []
-        for missed in self._missed.get(node, ()):
-            # Sightings by members that came later do not count. These may not know yet that the node is out.
-            since = max(missed.since, self._last(node, ended // DAY, admins, missed.since + YEAR))
-            # The newest record of a member may be a month old.
-            if wall // DAY - since >= YEAR and missed.until - since >= YEAR - MONTH:
-                found.append(missed.by)
-        return found[:MAX_NAMED_UP]
+    def witnesses_of_absence(self, node: NodeKey, expires: int, wall: int) -> list[NodeKey]:
+        """Some of the members that have reported a node missing for a year."""
+        witnesses = []
+        for absence in self._absences.get(node, ()):
+            # A member that came up a year after the absence began may not know that the node was out by then.
+            since = max(absence.since, self._last_day_up(node, expires, witnesses_up_before=absence.since + YEAR))
+            # The newest report of a member may be a month old.
+            if wall // DAY - since >= YEAR and absence.until - since >= YEAR - MONTH:
+                witnesses.append(absence.witness)
+        return witnesses[:MAX_NAMED_UP]
 
-    def _last(self, node: NodeKey, ended: int, admins: Collection[NodeKey], until: int = EVER) -> int:
-        """The last day on which a node was certainly up. Only members that were up before the day `until` are believed.
-        If an admin did not renew the node's certificate although it could have, no member is believed."""
-        refused = any(self._was_there(admin, ended) for admin in admins)
-        seen = () if refused else (day for day, since in self._seen.get(node, ()) if since < until)
-        return max([ended - YEAR, *seen])
+    def _last_day_up(self, node: NodeKey, expires: int, witnesses_up_before: float = inf) -> int:
+        """The last day on which a node was certainly up."""
+        certified_on = expires // DAY - YEAR
+        if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
+            # The admin has not seen the node, or does not want it. Other members cannot overrule that.
+            return certified_on
+        days = [each.day for each in self._sightings.get(node, ()) if each.witness_up_since < witnesses_up_before]
+        return max([certified_on, *days])
 
-    def _was_there(self, admin: NodeKey, ended: int) -> bool:
-        """Whether an admin was up when a certificate ended, and for some time after that."""
-        record = self._records.get(admin)
-        own = read_presence_report(record.presence_report) if record is not None else None
-        seen = max((day for day, _ in self._seen.get(admin, ())), default=0)
-        return own is not None and own.since <= ended and seen >= ended + REFUSED
+    def _could_have_renewed(self, admin: NodeKey, expiry_day: int) -> bool:
+        """Whether an admin was up when a certificate expired, and for `RENEWAL_GRACE` after that."""
+        report = self._report_of(admin)
+        last_seen = max((sighting.day for sighting in self._sightings.get(admin, ())), default=0)
+        return report is not None and report.since <= expiry_day and last_seen >= expiry_day + RENEWAL_GRACE
 
 
-def _following(nodes: list[NodeKey], index: int, last: bytes) -> Iterator[NodeKey]:
-    """The nodes after the one at `index`, up to the one whose key begins with `last`. After the end of the list this
-    goes on from its start."""
+def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) -> Iterator[NodeKey]:
+    """The nodes that the report of `nodes[index]` is about: all after that node, up to the last one that the report
+    names. `nodes` is sorted, and wraps around at its end."""
+    if not report.seen:
+        return
     own = nodes[index][:KEY_PREFIX_BYTES]
-    for step in range(1, min(len(nodes) - 1, FARTHEST) + 1):
-        other = nodes[(index + step) % len(nodes)]
-        prefix = other[:KEY_PREFIX_BYTES]
-        if not (own < prefix <= last if own < last else prefix > own or prefix <= last):
+    last = next(reversed(report.seen))
+    for step in range(1, min(len(nodes) - 1, MAX_REPORTED) + 1):
+        node = nodes[(index + step) % len(nodes)]
+        prefix = node[:KEY_PREFIX_BYTES]
+        is_in_range = own < prefix <= last if own < last else prefix > own or prefix <= last
+        if not is_in_range:
             return
-        yield other
+        yield node
 
 
 def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
-    term and could have given more. A serial number is the time of signing, or later if a clock was ahead."""
-    lasts = certified.expires - certified.serial
-    return 0 < lasts < TERM / 2 and certified.expires < (admin.grant.expires if admin is not None else 0)
+    term and could have given more."""
+    # A serial number is the time of signing, or later if a clock was ahead.
+    lifetime = certified.expires - certified.serial
+    return admin is not None and 0 < lifetime < TERM / 2 and certified.expires < admin.grant.expires

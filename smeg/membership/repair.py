@@ -1,18 +1,19 @@
-"""The repair conversation: two replicas compare digests, find the ranges that differ, and exchange only what differs.
+"""Repairs (anti-entropy): two replicas compare digests, find the ranges of keys that differ, and exchange documents.
 
-- `ROOT` opens the conversation with the digest of the whole replica.
-- `PARTS` has the digests of the parts of a large range that differs.
-- `LISTING` has the nodes in a small range that differs, with their digests.
-- `WANT` asks for the documents of some nodes, and `NEED` for these and their certificates.
-- `HELD` and `LACK` say which annexes of a node the sender holds. A node may have many, of which only one differs.
+1. `ROOT` opens a repair with the digest of the whole replica. If the receiver has the same, the repair is over.
+2. `PARTS` has the digests of the sixteen parts of a large range that differs. The receiver does the same for the
+   parts that differ, until a range is small (`range_digest.py`).
+3. `LISTING` has the nodes in a small range, each with a digest. The receiver sends its `DOCUMENTS` about the nodes that
+   differ, and asks for those of the sender: by `WANT`, or by `NEED` if it also lacks their certificates.
+4. A node may have many annexes, of which only one differs. So the receiver of a listing names the annexes that it has
+   (`HELD`), and gets the others. `LACK` does the same in the other direction.
 
-`Repair` computes each answer from what is known now, and remembers nothing of a conversation. So a conversation that
-breaks off costs nothing. `Repair` never takes a document in, and does not choose the member to ask.
+`Repair` computes each answer from the current replica, and keeps no state. So a repair that breaks off costs nothing.
+`repair_rounds.py` decides when to open one, and the Membership core accepts the documents that arrive.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from smeg.documents.annexes import MAX_ANNEXES
@@ -35,9 +36,9 @@ _KEY_PREFIX = 8
 """bytes at the beginning of a key that name its node."""
 _ENTRY = _KEY_PREFIX + DIGEST_BYTES
 """bytes of a node in a listing."""
-_NAME = 8
-"""bytes of an annex's hash that name it. If a node makes two annexes with the same name, it harms itself alone."""
-_LENGTH = 2
+_ANNEX_ID = 8
+"""bytes of an annex's hash that identify it. If a node makes two annexes with the same id, it harms only itself."""
+_ITEM_OVERHEAD = 2
 """bytes that a payload needs for each item, beside the item itself."""
 
 
@@ -56,19 +57,19 @@ class Repair:
         match word:
             case Word.ROOT:
                 (digest,) = expect(items, DIGEST_BYTES)
-                return [] if digest == self._replica.digest.of() else self._ranges([""])
+                return [] if digest == self._replica.digest.of() else self._describe_ranges([""])
             case Word.PARTS:
                 return self._compare_parts(_read_ranges(items))
             case Word.LISTING:
                 return self._compare_listings(_read_ranges(items))
             case Word.NEED:
-                return self.documents(self._named(items))
+                return self.documents(self._requested_nodes(items))
             case Word.WANT:
-                return self._statements(self._named(items))
+                return self._documents_without_certificates(self._requested_nodes(items))
             case Word.HELD:
-                return self._compare_annexes(*_read_annex_names(items))
+                return self._compare_annexes(*_read_annex_ids(items))
             case Word.LACK:
-                node, names = _read_annex_names(items)
+                node, names = _read_annex_ids(items)
                 return _payloads(Word.DOCUMENTS, self._annexes(node, names))
             case _:
                 raise RemoteError("malformed", f"{word.name} is not a message of membership gossip")
@@ -88,50 +89,52 @@ class Repair:
         return _payloads(Word.STATE, self._bundles(self._replica))
 
     def _bundles(self, nodes: Iterable[NodeKey]) -> Iterator[list[bytes]]:
-        """Documents that belong together, one group at a time. Unpacked, a large mesh takes several times as much
-        memory."""
+        """The documents of some nodes in the order of sending, in groups that have to be in one payload."""
         statements = [statement for node in nodes for statement in self._replica.statements(node)]
         # The settings of the mesh come first: a joining node must know the rules before it has tunnels to others.
-        settings = [statement for statement in statements if isinstance(statement, SettingPart)]
-        for _, bundle in self._chain.bundles(dict.fromkeys(setting.by for setting in settings)):
+        settings = [each for each in statements if isinstance(each, SettingPart)]
+        for _, bundle in self._chain.bundles(setting.by for setting in settings):
             yield bundle
         yield from ([setting.raw] for setting in settings)
-        roots = dict.fromkeys(
-            s.credential if isinstance(s, Record) else s.by for s in statements if isinstance(s, Record | AdminDocument)
-        )
-        records: defaultdict[bytes, list[Record]] = defaultdict(list)
-        for record in (s for s in statements if isinstance(s, Record)):
-            records[record.credential].append(record)
-        for credential, bundle in self._chain.bundles(roots):
-            # Each record comes right after its certificates. If all certificates came first, a joining node would know
+        # By credential or admin certificate: the records that name it.
+        records_by_signer: dict[bytes, list[bytes]] = {}
+        for statement in statements:
+            if isinstance(statement, Record):
+                records_by_signer.setdefault(statement.credential, []).append(statement.raw)
+            elif isinstance(statement, AdminDocument):
+                records_by_signer.setdefault(statement.by, [])
+        for signer, bundle in self._chain.bundles(records_by_signer):
+            # Each record directly follows its certificates. If all certificates came first, a joining node would know
             # no members until it had verified thousands.
-            yield [*bundle, *(record.raw for record in records.get(credential, ()))]
-        yield from ([s.raw] for s in statements if isinstance(s, Remove) and not isinstance(s, SettingPart))
+            yield bundle + records_by_signer.get(signer, [])
+        yield from ([each.raw] for each in statements if isinstance(each, Remove) and not isinstance(each, SettingPart))
         # Annexes come last. Nobody becomes a member by them, and one author may have many.
-        yield from (annex for s in statements if isinstance(s, Record) for annex in self._annexes(s.node))
+        for statement in statements:
+            if isinstance(statement, Record):
+                yield from self._annexes(statement.node)
 
-    def _statements(self, nodes: Iterable[NodeKey]) -> list[bytes]:
+    def _documents_without_certificates(self, nodes: Iterable[NodeKey]) -> list[bytes]:
         """All documents of some nodes without certificates. The other side has these, or else asks for them."""
         return _payloads(Word.DOCUMENTS, (bundle for node in nodes for bundle in self._documents_of(node)))
 
     def _documents_of(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        """All documents about a node and by it, except certificates and the annexes with these names."""
+        """All documents about a node and by it, except certificates and the annexes whose ids are in `held`."""
         return [*([statement.raw] for statement in self._replica.statements(node)), *self._annexes(node, held)]
 
     def _annexes(self, node: NodeKey, held: frozenset[bytes] = frozenset()) -> list[list[bytes]]:
-        return [[annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_NAME] not in held]
+        return [[annex.raw] for annex in self._replica.sorted_annexes(node) if annex.hash[:_ANNEX_ID] not in held]
 
-    def _names(self, node: NodeKey) -> list[bytes]:
-        return [annex.hash[:_NAME] for annex in self._replica.sorted_annexes(node)]
+    def _annex_ids(self, node: NodeKey) -> list[bytes]:
+        return [annex.hash[:_ANNEX_ID] for annex in self._replica.sorted_annexes(node)]
 
     def _compare_annexes(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
         """The answer to a member that holds these annexes of a node: the documents that it lacks and, if it has annexes
         that are unknown here, a request for them."""
-        names = self._names(node)
-        lack = [] if held.issubset(names) else [pack(Word.LACK, [node, b"".join(names)])]
+        ids = self._annex_ids(node)
+        lack = [] if held.issubset(ids) else [pack(Word.LACK, [node, b"".join(ids)])]
         return [*_payloads(Word.DOCUMENTS, self._documents_of(node, held)), *lack]
 
-    def _ranges(self, ranges: Iterable[str]) -> list[bytes]:
+    def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
         """The answer about ranges that differ: listings of the small ones, and the digests of the parts of the
         others."""
         digest = self._replica.digest
@@ -141,7 +144,7 @@ class Repair:
             if digest.size(digits) > LEAF and len(digits) < MAX_DEPTH:
                 parts.append([digits.encode(), b"".join(digest.parts(digits))])
             else:
-                entries = (key[:_KEY_PREFIX] + of for key, of in digest.listing(digits).items())
+                entries = (key[:_KEY_PREFIX] + node_digest for key, node_digest in digest.listing(digits).items())
                 listings.append([digits.encode(), b"".join(entries)])
         return [
             *_payloads(Word.PARTS, parts, 2 * MAX_RANGES),
@@ -162,7 +165,7 @@ class Repair:
                     they_lack += self._replica.digest.listing(child)
                 elif digest != ours:
                     differ.append(child)
-        return [*self._ranges(differ), *self.documents(they_lack)]
+        return [*self._describe_ranges(differ), *self.documents(they_lack)]
 
     def _compare_listings(self, ranges: list[tuple[str, bytes]]) -> list[bytes]:
         large: list[str] = []
@@ -176,50 +179,62 @@ class Repair:
                 large.append(digits)
                 continue
             ours = {key: key[:_KEY_PREFIX] + digest for key, digest in self._replica.digest.listing(digits).items()}
-            names = {entry[:_KEY_PREFIX] for entry in theirs}
-            they_lack += [key for key in ours if key[:_KEY_PREFIX] not in names]
-            changed = [key for key, entry in ours.items() if key[:_KEY_PREFIX] in names and entry not in theirs]
+            their_prefixes = {entry[:_KEY_PREFIX] for entry in theirs}
+            they_lack += [key for key in ours if key[:_KEY_PREFIX] not in their_prefixes]
+            changed = [key for key in ours if key[:_KEY_PREFIX] in their_prefixes and ours[key] not in theirs]
             differ += changed
-            # Anybody can make keys with the same beginning. So an entry that is not here belongs to another node,
-            # unless a node with this beginning is asked for anyway.
-            here = {*ours.values(), *(key[:_KEY_PREFIX] for key in changed)}
-            we_lack += [entry[:_KEY_PREFIX] for entry in theirs if not here & {entry, entry[:_KEY_PREFIX]}]
-        out = [*self._ranges(large), *self.documents(they_lack)]
-        out += _payloads(Word.DOCUMENTS, ([s.raw] for key in differ for s in self._replica.statements(key)))
-        annexed = [key for key in differ if key in self._replica.annexes]
-        out += [pack(Word.HELD, [key, b"".join(self._names(key))]) for key in annexed]
-        plain = [key for key in differ if key not in self._replica.annexes]
-        out += _payloads(Word.WANT, ([key[:_KEY_PREFIX]] for key in plain), MAX_NODES)
-        return [*out, *_payloads(Word.NEED, ([name] for name in we_lack), MAX_NODES)]
+            # Anybody can make two keys with the same prefix. So an unknown entry may belong to a second node, even if
+            # its prefix is known. A request for a prefix brings all nodes with it, so one request is enough.
+            requested = {key[:_KEY_PREFIX] for key in changed}
+            unknown = (entry[:_KEY_PREFIX] for entry in theirs if entry not in ours.values())
+            we_lack += [prefix for prefix in unknown if prefix not in requested]
+        return [
+            *self._describe_ranges(large),
+            *self.documents(they_lack),
+            *self._exchange(differ),
+            *_payloads(Word.NEED, ([prefix] for prefix in we_lack), MAX_NODES),
+        ]
 
-    def _named(self, items: list[bytes]) -> list[NodeKey]:
+    def _exchange(self, nodes: list[NodeKey]) -> list[bytes]:
+        """Send the statements about nodes that both sides know, and ask for what the other side has about them."""
+        statements = ([statement.raw] for node in nodes for statement in self._replica.statements(node))
+        with_annexes = [node for node in nodes if node in self._replica.annexes]
+        without_annexes = [node for node in nodes if node not in self._replica.annexes]
+        return [
+            *_payloads(Word.DOCUMENTS, statements),
+            *(pack(Word.HELD, [node, b"".join(self._annex_ids(node))]) for node in with_annexes),
+            *_payloads(Word.WANT, ([node[:_KEY_PREFIX]] for node in without_annexes), MAX_NODES),
+        ]
+
+    def _requested_nodes(self, items: list[bytes]) -> list[NodeKey]:
         """The nodes whose keys begin with these items, each once."""
         prefixes = (item for item in items[:MAX_NODES] if _KEY_PREFIX <= len(item) <= KEY_BYTES)
-        return list(dict.fromkeys(key for one in prefixes for key in self._replica.digest.listing(one.hex())))
+        return list(dict.fromkeys(key for prefix in prefixes for key in self._replica.digest.listing(prefix.hex())))
 
 
-def _payloads(word: Word, bundles: Iterable[list[bytes]], most: int = MAX_ITEMS) -> list[bytes]:
-    """Pack documents into as many payloads as are needed. None is larger than `MAX_PAYLOAD` or has more than `most`
-    items. A bundle is never divided: the receiver could not use the first half, and would have to ask for everything
-    that it rests on."""
+def _payloads(word: Word, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS) -> list[bytes]:
+    """Pack documents into as many payloads as are needed. None is larger than `MAX_PAYLOAD` or has more than
+    `max_items` items. A bundle is never divided: the receiver could not use the first half, and would have to ask for
+    all its ancestors."""
     payloads: list[bytes] = []
     waiting: list[bytes] = []
     size = 1
     for bundle in bundles:
-        more = sum(len(item) + _LENGTH for item in bundle)
-        if waiting and (size + more > MAX_PAYLOAD or len(waiting) + len(bundle) > most):
+        more = sum(len(item) + _ITEM_OVERHEAD for item in bundle)
+        if waiting and (size + more > MAX_PAYLOAD or len(waiting) + len(bundle) > max_items):
             payloads.append(pack(word, waiting))
-            waiting, size = [], 1
+            waiting = []
+            size = 1
         waiting += bundle
         size += more
     return [*payloads, pack(word, waiting)] if waiting else payloads
 
 
 def _read_ranges(items: list[bytes]) -> list[tuple[str, bytes]]:
-    """The ranges in a message, and what the message says about each."""
+    """The ranges in a message, each with its digests or its listing."""
     if len(items) % 2 or len(items) > 2 * MAX_RANGES:
         raise RemoteError("malformed", "the number of ranges is wrong")
-    return [(_digits(digits), of) for digits, of in zip(items[::2], items[1::2], strict=True)]
+    return [(_digits(digits), content) for digits, content in zip(items[::2], items[1::2], strict=True)]
 
 
 def _read_listing(listing: bytes) -> list[bytes]:
@@ -229,12 +244,12 @@ def _read_listing(listing: bytes) -> list[bytes]:
     return [listing[at : at + _ENTRY] for at in range(0, len(listing), _ENTRY)]
 
 
-def _read_annex_names(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
-    """The node in a message, and the names of its annexes."""
-    node, names = expect(items, KEY_BYTES, None)
-    if len(names) % _NAME or len(names) > MAX_ANNEXES * _NAME:
+def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
+    """The node in a message, and the ids of its annexes."""
+    node, ids = expect(items, KEY_BYTES, None)
+    if len(ids) % _ANNEX_ID or len(ids) > MAX_ANNEXES * _ANNEX_ID:
         raise RemoteError("malformed", "the list of annexes has the wrong length")
-    return NodeKey(node), frozenset(names[at : at + _NAME] for at in range(0, len(names), _NAME))
+    return NodeKey(node), frozenset(ids[at : at + _ANNEX_ID] for at in range(0, len(ids), _ANNEX_ID))
 
 
 def _digits(raw: bytes) -> str:

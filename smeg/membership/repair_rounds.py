@@ -1,6 +1,7 @@
-"""The regular repairs: when this node compares its replica with another member, and with which one.
+"""Repair rounds: when this node compares its replica with another member, and with which one.
 
-It is usually a neighbour on the rings, and now and then a peer that is thought dead. `repair` has the conversation.
+The partner is usually a neighbour on the rings, and sometimes an offline peer: one that is thought dead, or whose
+daemon is down. `repair.py` has the messages that follow.
 """
 
 from __future__ import annotations
@@ -16,17 +17,19 @@ from smeg.membership.introductions import presentation
 from smeg.membership.ledger import Ledger
 from smeg.model.members import Members
 
-PRUNED_SHARE = 0.25
-"""The largest share of repairs that go to members that are thought dead. These repairs join the parts of a divided
-mesh, and help members that have lost their databases."""
-PRUNED_TRIED = 8
-"""How many members try each dead one in an interval, at most, on average."""
+OFFLINE_SHARE = 0.25
+"""The largest share of rounds with an offline peer. These rounds join the parts of a partitioned mesh, and help members
+that have lost their databases."""
+TRIES_PER_OFFLINE_PEER = 8
+"""On average, at most this many members try each offline peer in an interval."""
+INTRODUCTION_SHARE = 0.25
+"""The share of rounds with an online partner in which this node also introduces itself."""
 METERED_FACTOR = 60
-"""Clients that pay for each byte begin a repair so many times less often. Their heartbeats show whether anything
+"""The interval of a client that pays for each byte is this many times as long. Its heartbeats show whether its replica
 differs."""
 IDLE_FACTOR = 6
-"""After so many intervals without news, only one interval in as many brings a repair. Heartbeats show which members
-hold something else."""
+"""After this many intervals without a change, only one round in this many takes place. Heartbeats show whether replicas
+differ."""
 
 
 class RepairRounds:
@@ -45,22 +48,22 @@ class RepairRounds:
         self.due_at = now + self._random.uniform(0.05, 0.5) * min(1.0, self._interval)
 
     def begin_round(self, members: Members, offline: frozenset[NodeKey], wall: int, now: float) -> list[Message]:
-        """The messages that open a repair. `offline` are the members that are thought dead, or whose daemons are
-        down."""
+        """The messages that open a repair."""
         interval = self._interval * (METERED_FACTOR if self._own in members.metered else 1)
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
         partner = self._choose_partner(members, offline, now)
         if partner is None:
             return []
         ledger = self._ledger
-        own, other = ledger.roster.get(self._own), ledger.roster.get(partner)
+        other = ledger.roster.members.get(partner)
         payloads = [ledger.repair.opening()]
         if other is not None and other.record.protocol > 1:
             payloads.append(time_payload(wall))
         out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
-        if own is not None and (self._random.random() < PRUNED_SHARE or partner in offline):
-            # The partner may have lost its database, or may never have got this node's record. So this node introduces
-            # itself. A member that is thought dead may have lost all others, and nobody else would contact it.
+        own = ledger.roster.members.get(self._own)
+        if own is not None and (self._random.random() < INTRODUCTION_SHARE or partner in offline):
+            # If the partner has lost its database, or has missed this node's record, it treats this node as a stranger
+            # and ignores the messages above.
             certificates = ledger.chain.ancestry([own.record.credential])
             payload = presentation(ledger.replica.digest.of(), certificates, own.record)
             out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
@@ -70,7 +73,7 @@ class RepairRounds:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
         offline_peers = [key for key in sorted(offline) if self._is_peer(key)]
-        share = min(PRUNED_SHARE, PRUNED_TRIED * len(offline_peers) / max(1, len(members) - len(offline)))
+        share = min(OFFLINE_SHARE, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
         if offline_peers and (not candidates or self._random.random() < share):
             candidates = offline_peers
         is_idle = not offline and now > self.changed_at + IDLE_FACTOR * self._interval
@@ -79,5 +82,5 @@ class RepairRounds:
         return self._random.choice(candidates)
 
     def _is_peer(self, key: NodeKey) -> bool:
-        member = self._ledger.roster.get(key)
+        member = self._ledger.roster.members.get(key)
         return member is not None and member.role is Role.PEER

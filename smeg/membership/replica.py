@@ -1,22 +1,23 @@
-"""The membership CRDT: an add set, a remove set, the annexes of nodes, and the vector clock that orders all of them.
+"""The replica: a CRDT with the newest documents about each node. It verifies nothing: `ledger.py` has done that.
 
-The *add set* maps each node to its newest record. The *remove set* maps it to its newest eviction and its newest leave.
-These two are kept apart, so that nothing that an evicted node signs replaces the eviction. The other documents of
-admins are kept beside the evictions, each under a key of its own (`documents.removes`). The *vector clock* maps each
-node to the counter of its record.
+| Map | By node |
+|---|---|
+| `records`, the add set | the newest record. The counters of all records are the vector clock. |
+| `leaves` and `admin_documents`, the remove set | the newest leave, and the newest eviction |
+| `annexes` | the newest annex with each label |
 
-Merging takes the newest statement for each key, by total orders (the `order` of each type). So it is commutative,
-associative and idempotent. Replicas that have seen the same statements are equal, in whatever order they saw them.
+Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. The other
+documents of admins are stored like evictions, each under a key that no node has (`smeg/documents/removes.py`). A
+*statement* is a record or a remove.
 
-The *annexes* map each node and label to the newest annex. Of each node the `MAX_ANNEXES` newest are kept, and none
-below the floor of its record. An annex that is dropped for lack of room cannot come back, because so many newer ones
-are above it. Every floor that voids one of these voids the dropped one, too. So merging annexes is also commutative,
-associative and idempotent, as long as the floor of a node never sinks. If a node lowers its floor, replicas become
-equal by repairing each other. The same is true for removed nodes, because `intake` drops their annexes.
+Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
+and idempotent: replicas that have received the same documents are equal, in whatever order they received them.
 
-Nothing is verified here. Dead nodes are not removed: `smeg.liveness` decides who is alive.
+That also holds for annexes, although only the `MAX_ANNEXES` newest of a node are stored, and none below the floor of
+its record: a floor that voids a stored annex also voids all older ones that were dropped for lack of room. It does not
+hold if a node lowers its floor, or joins again after its annexes were dropped. Then repairs make the replicas equal.
 
-All maps are persistent: a fork shares them until one side changes, at a cost that hardly grows with their size.
+All maps are immutable, so copies of a replica share their memory.
 """
 
 from __future__ import annotations
@@ -24,255 +25,229 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from hashlib import blake2b
+from math import inf
+from typing import TypeVar
 
 from immutables import Map
 
 from smeg.documents.annexes import MAX_AHEAD, MAX_ANNEXES, Annex, oldest
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_STEP, CertifiedNode, Record
+from smeg.documents.records import MAX_STEP, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
-from smeg.membership.range_digest import RangeDigest
+from smeg.membership.range_digest import DIGEST_BYTES, RangeDigest
+
+V = TypeVar("V")
 
 
 class Outcome(Enum):
-    """The result of offering a statement to the replica."""
+    """The result of offering a document to the replica."""
 
     NEWER = "newer"
-    """It counts now."""
     KNOWN = "known"
-    """It already counted."""
     OLDER = "older"
-    """A newer one counts."""
-    CONFLICT_TAKEN = "conflict-taken"
-    """The author used one counter for two statements. This one has the lower hash, and counts now."""
-    CONFLICT_REFUSED = "conflict-refused"
-    """The author used one counter for two statements. The other one has the lower hash, and still counts."""
+    CONFLICT_WON = "conflict-won"
+    """The author has used one counter for two documents. The offered one has the lower hash, and replaces the other."""
+    CONFLICT_LOST = "conflict-lost"
+    """The same, but the stored document has the lower hash, and stays."""
+
+    @property
+    def is_stored(self) -> bool:
+        return self in (Outcome.NEWER, Outcome.CONFLICT_WON)
+
+    @property
+    def is_conflict(self) -> bool:
+        return self in (Outcome.CONFLICT_WON, Outcome.CONFLICT_LOST)
 
 
 class Replica:
     def __init__(self) -> None:
         self.records: Map[NodeKey, Record] = Map()
-        """The add set. Like all maps here, it has no particular order."""
         self.leaves: Map[NodeKey, Leave] = Map()
         self.admin_documents: Map[NodeKey, AdminDocument] = Map()
+        self.admin_changes: Map[NodeKey, AdminChange] = Map()
+        """A subset of `admin_documents`."""
         self.annexes: Map[NodeKey, Map[str, Annex]] = Map()
         """By node and label. Nodes without annexes have no entry."""
-        self.admin_changes: Map[NodeKey, AdminChange] = Map()
-        """A part of `admin_documents`."""
-        self.spares: Map[NodeKey, AdminDocument] = Map()
-        """If two admins have signed a document under one key, the one that does not count. It counts if the other one
-        becomes void. Spares are not in the digest."""
+        self.fallbacks: Map[NodeKey, AdminDocument] = Map()
+        """Documents that another admin has replaced, or whose admin was removed. They may count again after the next
+        admin change. They are not in the digest."""
         self._lasting_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
-        """By evicted node: the keys under which its lasting evictions are kept."""
+        """By evicted node: the keys of its `LastingEviction`s in `admin_documents`."""
         self._digest = RangeDigest()
-        self._stale: dict[NodeKey, None] = {}
-        """Nodes with changes that are not in the digest yet."""
-        self._dropped: list[bytes] = []
+        self._stale: set[NodeKey] = set()
+        """Nodes with changes that are not in the digest yet. One message may bring many annexes of one node."""
+        self._obsolete: list[bytes] = []
 
-    def fork(self) -> Replica:
-        """Make another replica with the same content, which changes on its own."""
-        made = Replica()
-        made.records, made.admin_documents, made.leaves = self.records, self.admin_documents, self.leaves
-        made.annexes, made.admin_changes, made.spares = self.annexes, self.admin_changes, self.spares
-        made._lasting_keys = self._lasting_keys
-        made._digest = self.digest.fork()
-        return made
+    def copy_from(self, other: Replica) -> None:
+        """Start from the state of another replica: see `Ledger.fork`."""
+        self.records = other.records
+        self.leaves = other.leaves
+        self.admin_documents = other.admin_documents
+        self.admin_changes = other.admin_changes
+        self.annexes = other.annexes
+        self.fallbacks = other.fallbacks
+        self._lasting_keys = other._lasting_keys
+        self._digest = other.digest
 
-    @property
-    def digest(self) -> RangeDigest:
-        """The digest of everything that is known of all nodes. It is equal exactly if the replicas are (except for hash
-        collisions)."""
-        if self._stale:
-            # The digest is updated only now, because one message may bring many annexes of one node. Nodes of which
-            # nothing is known any more are dropped. One example is a node that was only known by an eviction that
-            # has become void.
-            gone = {node for node in self._stale if not self._knows(node)}
-            for node in self._stale:
-                if node not in gone:
-                    self._digest.set(node, self._digest_of(node))
-            if gone:
-                self._digest.drop(gone)
-            self._stale.clear()
-        return self._digest
+    # Records.
+
+    def add(self, record: Record) -> Outcome:
+        """Offer a record. Raises `RemoteError` (`counter-step`) if its counter jumps farther than that of any honest
+        node."""
+        stored = self.records.get(record.node)
+        if record.counter > (stored.counter if stored else 0) + MAX_STEP:
+            raise RemoteError("counter-step", f"the counter of the record jumps to {record.counter}")
+        outcome = Outcome.NEWER if stored is None else _compare(record, stored)
+        if outcome.is_stored:
+            self.records = self.records.set(record.node, record)
+            self._stale.add(record.node)
+            if record.floor > (stored.floor if stored else 0):
+                self.drop_annexes(record.node, below=record.floor)
+        return outcome
 
     def clock(self) -> dict[NodeKey, int]:
         """The vector clock."""
         return {node: record.counter for node, record in self.records.items()}
 
-    def add(self, record: Record) -> Outcome:
-        """Offer a record to the add set. Raises `RemoteError` (`counter-step`) if its counter jumps farther than that
-        of any honest node."""
-        known = self.records.get(record.node)
-        if record.counter > (known.counter if known else 0) + MAX_STEP:
-            raise RemoteError("counter-step", f"the counter of the record jumps to {record.counter}")
-        if known is not None:
-            if record.hash == known.hash:
-                return Outcome.KNOWN
-            if record.counter < known.counter:
-                return Outcome.OLDER
-            if record.counter == known.counter and record.order < known.order:
-                return Outcome.CONFLICT_REFUSED
-        self.records = self.records.set(record.node, record)
-        self._stale[record.node] = None
-        if record.floor > (known.floor if known else 0):
-            self._void(record)
-        conflict = known is not None and known.counter == record.counter
-        return Outcome.CONFLICT_TAKEN if conflict else Outcome.NEWER
+    def drop_node(self, node: NodeKey) -> None:
+        """Drop everything that a node has signed: its record, its annexes and its leave."""
+        self.drop_annexes(node)
+        self._obsolete.append(self.records[node].hash)
+        self.records = self.records.delete(node)
+        if node in self.leaves:
+            self._obsolete.append(self.leaves[node].hash)
+            self.leaves = self.leaves.delete(node)
+        self._stale.add(node)
 
-    def remove(self, remove: Leave | AdminDocument) -> Outcome:
-        """Offer a remove to the remove set."""
-        known = self.known_remove(remove)
-        if known is not None and remove.order <= known.order:
-            return Outcome.KNOWN if remove.hash == known.hash else Outcome.OLDER
+    # Removes.
+
+    def add_remove(self, remove: Leave | AdminDocument) -> Outcome:
+        stored = self.remove_under_same_key(remove)
+        if stored is not None and remove.order <= stored.order:
+            return Outcome.KNOWN if remove.hash == stored.hash else Outcome.OLDER
         if isinstance(remove, Leave):
             self.leaves = self.leaves.set(remove.node, remove)
         else:
             self._index_lasting(remove)
             self.admin_documents = self.admin_documents.set(remove.node, remove)
-            if isinstance(known, AdminDocument) and known.by != remove.by:
-                self.spare(known)
+            if isinstance(stored, AdminDocument) and stored.by != remove.by:
+                self.add_fallback(stored)
             if isinstance(remove, AdminChange):
                 self.admin_changes = self.admin_changes.set(remove.node, remove)
-        self._stale[remove.node] = None
+        self._stale.add(remove.node)
         return Outcome.NEWER
 
-    def known_remove(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
-        """The remove that counts here, and that this one could replace."""
+    def remove_under_same_key(self, remove: Leave | AdminDocument) -> Leave | AdminDocument | None:
+        """The stored remove that this one would replace."""
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
-    def spare(self, document: AdminDocument) -> None:
-        """Keep a document that does not count now, but may count after an admin was removed."""
+    def add_fallback(self, document: AdminDocument) -> None:
         self._index_lasting(document)
-        known = self.spares.get(document.node)
-        if known is not None and known.hash != document.hash:
-            self._dropped.append(known.hash)
-        self.spares = self.spares.set(document.node, document)
+        stored = self.fallbacks.get(document.node)
+        if stored is not None and stored.hash != document.hash:
+            self._obsolete.append(stored.hash)
+        self.fallbacks = self.fallbacks.set(document.node, document)
 
     def _index_lasting(self, document: AdminDocument) -> None:
         if document.subject != document.node:
-            known = self._lasting_keys.get(document.subject, frozenset())
-            self._lasting_keys = self._lasting_keys.set(document.subject, known | {document.node})
+            keys = self._lasting_keys.get(document.subject, frozenset())
+            self._lasting_keys = self._lasting_keys.set(document.subject, keys | {document.node})
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
-        """All evictions of a node that count. A node that uses the key of another kind of document is evicted by that
-        document, as it is in older releases."""
-        if not self.admin_documents:
-            return []
-        keys = (key for key in (node, *self._lasting_keys.get(node, ())) if key in self.admin_documents)
-        found = (self.admin_documents[key] for key in keys)
-        return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in found]
-
-    def has_ended(self, certified: CertifiedNode) -> bool:
-        """Whether a node was evicted, or has left. `certified` belongs to its newest record."""
-        leave = self.leaves.get(certified.node)
-        if leave is not None and leave.covers(certified.serial, self.records[certified.node].counter):
-            return True
-        return any(eviction.ends(certified) for eviction in self.evictions(certified.node))
+        """All evictions of a node that count. If a node uses the key of another type of document, that document evicts
+        it, as it does in older releases."""
+        keys = (node, *self._lasting_keys.get(node, ()))
+        documents = (self.admin_documents[key] for key in keys if key in self.admin_documents)
+        return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in documents]
 
     def reselect(self, is_valid: Callable[[AdminDocument], bool]) -> list[NodeKey]:
-        """Let only the valid documents of admins count, and keep the others as spares. Returns the keys under which
-        another document counts now, or none."""
+        """The admins have changed. Under each key, let the newest valid document count, and make the other one the
+        fallback. Returns the keys that this has changed."""
         changed = []
-        for key in {*self.admin_documents, *self.spares}:
-            current = self.admin_documents
-            known = [held[key] for held in (current, self.spares) if key in held]
-            known.sort(key=lambda document: (is_valid(document), document.order), reverse=True)
-            counts = known[0] if is_valid(known[0]) else None
-            if counts is current.get(key):
+        for key in {*self.admin_documents, *self.fallbacks}:
+            candidates = [documents[key] for documents in (self.admin_documents, self.fallbacks) if key in documents]
+            winner = max(filter(is_valid, candidates), key=lambda document: document.order, default=None)
+            if winner is self.admin_documents.get(key):
                 continue
-            self.admin_documents = current.delete(key) if counts is None else current.set(key, counts)
-            left = known if counts is None else known[1:]
-            self.spares = self.spares.set(key, left[0]) if left else self.spares.delete(key)
-            self._stale[key] = None
+            losers = [document for document in candidates if document is not winner]
+            fallback = max(losers, key=lambda document: document.order, default=None)
+            self.admin_documents = _set_or_delete(self.admin_documents, key, winner)
+            self.fallbacks = _set_or_delete(self.fallbacks, key, fallback)
+            self._stale.add(key)
             changed.append(key)
         return changed
 
-    def judge(self, annex: Annex) -> Outcome:
-        """The outcome that an annex would have. Raises `RemoteError` (`counter-step`) if its counter jumps farther than
-        that of any honest node."""
+    # Annexes.
+
+    def compare_annex(self, annex: Annex) -> Outcome:
+        """The outcome that offering an annex would have. Raises `RemoteError` (`counter-step`) if its counter jumps
+        farther than that of any honest node."""
         record = self.records.get(annex.node)
         if annex.counter > (record.counter if record else 0) + MAX_AHEAD:
             raise RemoteError("counter-step", f"the counter of the annex jumps to {annex.counter}")
-        held = self.annexes.get(annex.node, Map())
-        known = held.get(annex.label)
-        if known is not None and known.hash == annex.hash:
-            return Outcome.KNOWN
         if record is not None and annex.counter < record.floor:
             return Outcome.OLDER
-        if known is None:
-            full = len(held) >= MAX_ANNEXES
-            return Outcome.OLDER if full and annex.order < oldest(held).order else Outcome.NEWER
-        if annex.counter == known.counter:
-            return Outcome.CONFLICT_TAKEN if annex.order > known.order else Outcome.CONFLICT_REFUSED
-        return Outcome.NEWER if annex.counter > known.counter else Outcome.OLDER
+        by_label = self.annexes.get(annex.node, Map())
+        if annex.label in by_label:
+            return _compare(annex, by_label[annex.label])
+        is_full = len(by_label) >= MAX_ANNEXES
+        return Outcome.OLDER if is_full and annex.order < oldest(by_label).order else Outcome.NEWER
 
     def attach(self, annex: Annex) -> Outcome:
-        """Offer an annex. Raises the same error as `judge`."""
-        outcome = self.judge(annex)
-        if outcome in (Outcome.NEWER, Outcome.CONFLICT_TAKEN):
-            held: Map[str, Annex] = self.annexes.get(annex.node, Map())
-            replaced = held.get(annex.label)
-            if replaced is None and len(held) >= MAX_ANNEXES:
-                replaced = oldest(held)
-                held = held.delete(replaced.label)
+        """Offer an annex. Raises the same error as `compare_annex`."""
+        outcome = self.compare_annex(annex)
+        if outcome.is_stored:
+            by_label: Map[str, Annex] = self.annexes.get(annex.node, Map())
+            replaced = by_label.get(annex.label)
+            if replaced is None and len(by_label) >= MAX_ANNEXES:
+                replaced = oldest(by_label)
+                by_label = by_label.delete(replaced.label)
             if replaced is not None:
-                self._dropped.append(replaced.hash)
-            self.annexes = self.annexes.set(annex.node, held.set(annex.label, annex))
-            self._stale[annex.node] = None
+                self._obsolete.append(replaced.hash)
+            self.annexes = self.annexes.set(annex.node, by_label.set(annex.label, annex))
+            self._stale.add(annex.node)
         return outcome
 
-    def forget(self, node: NodeKey) -> None:
-        """Drop all annexes of a node, because its membership has ended."""
-        held: Map[str, Annex] = self.annexes.get(node, Map())
-        if held:
-            self._dropped += sorted(annex.hash for annex in held.values())
-            self.annexes = self.annexes.delete(node)
-            self._stale[node] = None
+    def drop_annexes(self, node: NodeKey, below: float = inf) -> None:
+        """Drop the annexes of a node whose counters are below a floor, by default all of them."""
+        by_label: Map[str, Annex] = self.annexes.get(node, Map())
+        dropped = [annex for annex in by_label.values() if annex.counter < below]
+        if dropped:
+            rest = Map({label: annex for label, annex in by_label.items() if annex.counter >= below})
+            self.annexes = _set_or_delete(self.annexes, node, rest or None)
+            self._obsolete += sorted(annex.hash for annex in dropped)
+            self._stale.add(node)
 
-    def drop(self, record: Record) -> list[bytes]:
-        """Forget everything that a node has published. Returns the hashes of its record and its leave."""
-        self.forget(record.node)
-        self.records = self.records.delete(record.node)
-        leave = self.leaves.get(record.node)
-        if leave is not None:
-            self.leaves = self.leaves.delete(record.node)
-        self._stale[record.node] = None
-        return [record.hash, *([leave.hash] if leave is not None else [])]
-
-    def holds(self, annex: Annex) -> bool:
-        """Whether this very annex counts now."""
+    def has_annex(self, annex: Annex) -> bool:
         return self.annexes.get(annex.node, Map()).get(annex.label) is annex
-
-    def drain(self) -> list[bytes]:
-        """The hashes of the annexes that were dropped since the last call."""
-        dropped, self._dropped = self._dropped, []
-        return dropped
-
-    def _void(self, record: Record) -> None:
-        """Drop the annexes below a new floor."""
-        held: Map[str, Annex] = self.annexes.get(record.node, Map())
-        void = [annex for annex in held.values() if annex.counter < record.floor]
-        self._dropped += sorted(annex.hash for annex in void)
-        if not void:
-            return
-        with held.mutate() as left:
-            for annex in void:
-                del left[annex.label]
-            kept = left.finish()
-        self.annexes = self.annexes.set(record.node, kept) if kept else self.annexes.delete(record.node)
-
-    def statements(self, node: NodeKey) -> list[Record | Remove]:
-        """The statements about a node, without annexes: its record, its eviction, its leave."""
-        kinds: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.admin_documents, self.leaves)
-        return [held[node] for held in kinds if node in held]
 
     def sorted_annexes(self, node: NodeKey) -> list[Annex]:
         """The annexes of a node, in the order in which it wrote them."""
         return sorted(self.annexes.get(node, Map()).values(), key=lambda annex: (annex.counter, annex.label))
 
+    # All documents.
+
+    def pop_obsolete(self) -> list[bytes]:
+        """The hashes of the annexes, fallbacks and whole nodes' documents that were dropped since the last call."""
+        obsolete, self._obsolete = self._obsolete, []
+        return obsolete
+
+    def statements(self, node: NodeKey) -> list[Record | Remove]:
+        """The record, the eviction and the leave of a node, as far as they exist."""
+        maps: tuple[Mapping[NodeKey, Record | Remove], ...] = (self.records, self.admin_documents, self.leaves)
+        return [by_node[node] for by_node in maps if node in by_node]
+
+    @property
+    def digest(self) -> RangeDigest:
+        """The hash tree over all documents. It is equal exactly if the replicas are, except for hash collisions."""
+        if self._stale:
+            self._digest = self._digest.change({node: self._digest_of(node) for node in self._stale})
+            self._stale.clear()
+        return self._digest
+
     def __iter__(self) -> Iterator[NodeKey]:
-        """All nodes of which anything is known, in the order of keys."""
+        """All keys under which there are documents, sorted."""
         return iter(self.digest)
 
     def __len__(self) -> int:
@@ -283,19 +258,29 @@ class Replica:
             return NotImplemented
         return self._hashes() == other._hashes()
 
-    __hash__ = None  # type: ignore[assignment]
-
     def _hashes(self) -> set[bytes]:
-        annexes = {annex.hash for held in self.annexes.values() for annex in held.values()}
+        annexes = {annex.hash for by_label in self.annexes.values() for annex in by_label.values()}
         return annexes | {statement.hash for node in self for statement in self.statements(node)}
 
-    def _knows(self, node: NodeKey) -> bool:
-        return any(node in held for held in (self.records, self.admin_documents, self.leaves, self.annexes))
-
-    def _digest_of(self, node: NodeKey) -> bytes:
+    def _digest_of(self, node: NodeKey) -> bytes | None:
+        """The digest of the documents about a node; None if there are none. All releases compute the same."""
         hashes = b"".join(statement.hash for statement in self.statements(node))
-        marks = bytes([node in self.records, node in self.admin_documents, node in self.leaves])
         annexes = self.annexes.get(node)
         if annexes:
             hashes += blake2b(b"".join(sorted(annex.hash for annex in annexes.values())), digest_size=32).digest()
-        return blake2b(marks + hashes, digest_size=8).digest()
+        if not hashes:
+            return None
+        flags = bytes([node in self.records, node in self.admin_documents, node in self.leaves])
+        return blake2b(flags + hashes, digest_size=DIGEST_BYTES).digest()
+
+
+def _compare(offered: Record | Annex, stored: Record | Annex) -> Outcome:
+    if offered.hash == stored.hash:
+        return Outcome.KNOWN
+    if offered.counter == stored.counter:
+        return Outcome.CONFLICT_WON if offered.order > stored.order else Outcome.CONFLICT_LOST
+    return Outcome.NEWER if offered.counter > stored.counter else Outcome.OLDER
+
+
+def _set_or_delete(by_node: Map[NodeKey, V], node: NodeKey, value: V | None) -> Map[NodeKey, V]:
+    return by_node.delete(node) if value is None else by_node.set(node, value)

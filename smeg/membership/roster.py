@@ -1,27 +1,32 @@
-"""The members of a mesh, worked out from its documents. This file gives the verdict whether a node is a member, and if
-not, why.
+"""The roster: which nodes are members of a mesh, and why the others are not.
 
-The answer depends only on the replica, the certificates and, for expiry, the wall clock. So nodes with equal replicas
-agree. After a change only the nodes that it concerns are judged again, because a mesh has thousands of members and most
-changes concern one. The maps are persistent, so a fork shares them until one side changes. `removals` finds the nodes
-that an eviction takes with it, and `presence` decides which members stay although their certificates have ended.
+`Roster.verdict` has the rules, in order. `Ledger.take` calls `update` with the nodes whose documents have changed, and
+the Membership core announces `members` whenever `version` has grown. Three files answer questions for the verdict:
+
+- `removals.py`: whether a node is out because another node was evicted, an invitation has ended, or an admin was
+  removed;
+- `admins.py`: which documents of a removed admin still count;
+- `presence.py`: whether a member stays although its certificate has expired.
+
+The verdict depends only on the documents and, for expiry, on the wall clock. So nodes with equal replicas agree. A mesh
+has thousands of members and most changes concern one, so only the affected nodes get a new verdict.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import Enum
+from math import inf
 
 from immutables import Map
 
 from smeg.documents.addresses import overlay_address
-from smeg.documents.certificates import AdminCertificate, InviteCertificate, NodeCertificate
+from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.removes import Action, AdminDocument
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
-from smeg.membership.key_claims import KeyClaims
 from smeg.membership.presence import Presence
 from smeg.membership.removals import Removals
 from smeg.membership.replica import Replica
@@ -33,260 +38,241 @@ class Verdict(Enum):
 
     MEMBER = "member"
     UNKNOWN = "unknown"
+    """The node has no record, or no valid certificate."""
     REMOVED = "removed"
-    """It has left, or was evicted."""
+    """The node has left, or was evicted."""
     ORPHANED = "orphaned"
-    """Its own admission, or that of a node on which it rests, is void. Either the peer that let the node in was
-    evicted, or another node with the same invite was, or the admin was removed."""
+    """The node's admission is void: the peer that admitted it was evicted, or its invitation has ended, or the admin
+    that invited it was removed. The nodes that an orphan has admitted are orphans, too."""
     USURPING = "usurping"
-    """Another node has proven that it holds the WireGuard or CURVE key that this one claims without proof."""
+    """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
-    """Its invite has more users than uses, and no admin has confirmed it."""
+    """The node's invitation is overdrawn: more nodes have used it than it allows. No admin has confirmed the node."""
     EXPIRED = "expired"
-    """Its certificate has ended, and no other member has seen it for a year."""
+    """The node's certificate has expired, and no other member has seen it for a year."""
 
 
 class Roster:
+    """In all methods, `wall` is in seconds since 1970."""
+
     def __init__(self, mesh: str, replica: Replica, chain: Chain) -> None:
         self._mesh = mesh
         self._replica = replica
         self._chain = chain
-        self._admins = Admins(replica, chain)
-        self.removals = Removals(replica, chain, self._admins)
-        self._members = Members()
-        self._changed: dict[NodeKey, Member | None] = {}
-        """Changes that are not in `_members` yet. So many updates in a row make only one new table, for example when
-        everything is new."""
-        self._quarantined = Members()
-        self._others: Map[NodeKey, CertifiedNode] = Map()
-        """The nodes that are neither members nor in quarantine, as they were certified when they were judged."""
-        self._ousted: Map[NodeKey, None] = Map()
-        """Nodes that were evicted or orphaned. They do not count as users of their invites."""
-        self._uses: Map[bytes, int] = Map()
-        """By invite, the number of users that count."""
-        self._overdrawn_before: frozenset[bytes] = frozenset()
-        """The invites that were overdrawn when their users were last judged."""
-        self._claims = KeyClaims()
-        self._expired: frozenset[NodeKey] = frozenset()
-        self._overdue: frozenset[NodeKey] = frozenset()
-        """The members whose certificates have ended."""
-        self._next_expiry: float = float("inf")
-        self._presence = Presence(replica, chain, self._admins)
+        self.admins = Admins(replica, chain)
+        self.removals = Removals(replica, chain, self.admins)
+        self._presence = Presence(replica, chain, self.admins)
+        self.members = Members()
+        self.quarantined = Members()
+        self.expired: frozenset[NodeKey] = frozenset()
+        """Equal replicas agree on the union of `members` and `expired`, whatever their clocks show."""
         self.version = 0
         """Grows with every change of `members`, `quarantined` or `expired`."""
+        self._members_past_expiry: frozenset[NodeKey] = frozenset()
+        self._next_expiry: float = inf
+        self._indexed: Map[NodeKey, CertifiedNode] = Map()
+        """Each node as it was certified when it was entered into the three indexes below."""
+        self._evicted_or_orphaned: Map[NodeKey, None] = Map()
+        self._invite_uses: Map[bytes, int] = Map()
+        """By hash of the invitation: the number of its users that are neither evicted nor orphaned."""
+        self._key_claims: Map[bytes, tuple[NodeKey, ...]] = Map()
+        """By WireGuard or CURVE key: the nodes whose certificates name it."""
 
-    def fork(self, replica: Replica, chain: Chain) -> Roster:
-        """Make a roster for forks of its replica and chain. It changes on its own."""
-        made = Roster(self._mesh, replica, chain)
-        made._members, made._quarantined = self.members, self._quarantined
-        made._others, made._ousted, made._uses = self._others, self._ousted, self._uses
-        made._overdrawn_before, made._claims = self._overdrawn_before, self._claims.fork()
-        made.removals.copy_from(self.removals)
-        made._expired, made._overdue, made._next_expiry = self._expired, self._overdue, self._next_expiry
-        made._presence.copy_from(self._presence)
-        made.version = self.version
-        return made
+    def copy_from(self, other: Roster) -> None:
+        """Start from the state of another roster: see `Ledger.fork`."""
+        self.removals.copy_from(other.removals)
+        self._presence.copy_from(other._presence)
+        self.members = other.members
+        self.quarantined = other.quarantined
+        self.expired = other.expired
+        self.version = other.version
+        self._members_past_expiry = other._members_past_expiry
+        self._next_expiry = other._next_expiry
+        self._indexed = other._indexed
+        self._evicted_or_orphaned = other._evicted_or_orphaned
+        self._invite_uses = other._invite_uses
+        self._key_claims = other._key_claims
 
-    @property
-    def members(self) -> Members:
-        """All members, in the order of keys."""
-        if self._changed:
-            self._members = self._members.change(self._changed)
-            self._changed = {}
-        return self._members
-
-    @property
-    def quarantined(self) -> Members:
-        """The nodes that would be members if their invites were not overdrawn, in the order of keys."""
-        return self._quarantined
-
-    @property
-    def expired(self) -> frozenset[NodeKey]:
-        """The nodes that would be members if their certificates had not ended. Equal replicas agree on these and the
-        members together, whatever their clocks say."""
-        return self._expired
-
-    @property
-    def next_expiry(self) -> float:
-        """When the first certificate of a member expires, in seconds since 1970."""
-        return self._next_expiry
-
-    def get(self, node: NodeKey) -> Member | None:
-        return self._changed[node] if node in self._changed else self._members.get(node)
-
-    def admins(self) -> tuple[AdminCertificate, ...]:
-        """All current admins. The one that has been an admin for longest comes first."""
-        return self._admins.current()
-
-    def is_by_admin(self, invite: InviteCertificate) -> bool:
-        """Whether an invite counts: its admin was not removed, or the removal left the invite in force."""
-        return self._admins.is_in_force(invite.issuer, invite.document.hash)
-
-    def update(self, nodes: Iterable[NodeKey], wall: int) -> bool:
-        """Judge these nodes, and all nodes that depend on them, again. Returns whether `version` grew. `wall` is in
-        seconds since 1970."""
-        touched = set(nodes)
-        touched |= self.removals.update(touched)
-        for node in list(touched):
-            touched |= self._reindex(node)
-        return self._judge(touched, wall)
-
-    def expire(self, wall: int) -> bool:
-        """Judge members whose certificates may have ended by now. If the clock was set back, also judge nodes whose
-        certificates have not ended yet. Returns whether `version` grew."""
-        valid_again = [node for node in self._expired if self._others[node].expires > wall]
-        due: list[NodeKey] = []
-        if wall >= self._next_expiry:
-            members = self.members.values()
-            due = [member.key for member in members if member.certified.expires <= wall]
-            later = (member.certified.expires for member in members if member.certified.expires > wall)
-            self._next_expiry = min(later, default=float("inf"))
-        if (due or self._overdue or self._expired) and self._presence.refresh(self._ousted, wall, force=bool(due)):
-            # Other members may have seen these nodes since.
-            due += [*self._overdue, *self._expired]
-        return self.update([*due, *valid_again], wall) if due or valid_again else False
-
-    def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
-        """The records of members that prove why a node has expired."""
-        certified = self._certified(node)
-        return [] if certified is None or node not in self._expired else self._presence.proof(certified, wall)
+    # The rules.
 
     def verdict(self, node: NodeKey, wall: int) -> Verdict:
-        """Whether a node is a member and, if not, why."""
-        certified = self._certified(node)
+        certified = self.certified(node)
         if certified is None:
             return Verdict.UNKNOWN
-        if self._replica.has_ended(certified):
+        if self.is_removed(node):
             return Verdict.REMOVED
         if self.removals.is_orphaned(certified):
             return Verdict.ORPHANED
-        if self._usurps(certified):
+        if self._usurps_a_key(certified):
             return Verdict.USURPING
-        if certified.invite is not None and self._overdrawn(certified.invite) and not self.removals.is_confirmed(node):
+        if self._is_overdrawn(certified.invite) and not self.removals.is_confirmed(node):
             return Verdict.QUARANTINED
-        return Verdict.MEMBER if certified.expires > wall or self._presence.stays(certified, wall) else Verdict.EXPIRED
+        if certified.expires <= wall and not self._presence.stays(certified, wall):
+            return Verdict.EXPIRED
+        return Verdict.MEMBER
 
-    def documents_against(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
-        """The documents of admins because of which the node with this CURVE key is no member. Empty if it is a member,
-        or has left."""
-        certified = self._certified(node)
-        if certified is None or certified.curve != curve or self.get(node) is not None:
-            return []
-        return self.removals.against(certified)
+    def certified(self, node: NodeKey) -> CertifiedNode | None:
+        """The facts that the credential in the node's newest record proves."""
+        record = self._replica.records.get(node)
+        return None if record is None else self._chain.certified(record.credential)
 
-    def gone(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
-        """The nodes that were members before and are not now, each with the reason: the kind of remove, or the
-        verdict."""
+    def is_removed(self, node: NodeKey) -> bool:
+        """Whether a node has left or was evicted, and has not joined again since."""
+        certified = self.certified(node)
+        if certified is None:
+            return False
+        leave = self._replica.leaves.get(node)
+        if leave is not None and leave.covers(certified.serial, self._replica.records[node].counter):
+            return True
+        return any(eviction.ends(certified) for eviction in self._replica.evictions(node))
+
+    def _usurps_a_key(self, certified: CertifiedNode) -> bool:
+        """Proofs take time to check, so they are only checked if two nodes claim the same key."""
+        rivals = self._claimants(_exchange_keys(certified)) - {certified.node}
+        if not rivals or self._chain.node_certificate(certified).proven:
+            return False
+        return any(
+            self._chain.node_certificate(rival).proven
+            for rival in map(self.certified, rivals)
+            if rival is not None and not self.is_removed(rival.node) and not self.removals.is_orphaned(rival)
+        )
+
+    def _is_overdrawn(self, invite: bytes | None) -> bool:
+        if invite is None:
+            return False
+        certificate = self._chain.issuer(invite)
+        return isinstance(certificate, InviteCertificate) and self._invite_uses.get(invite, 0) > certificate.uses
+
+    # Updates.
+
+    def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
+        """The documents about these nodes have changed. Update their verdicts, and those that depend on them."""
+        affected = set(nodes)
+        affected |= self.removals.update(affected)
+        for node in list(affected):
+            affected |= self._reindex(node)
+        self._apply_verdicts(affected, wall)
+
+    def expire(self, wall: int) -> None:
+        """Update the verdicts that depend on the clock, which may also have been set back."""
+        valid_again = [node for node in self.expired if self._indexed[node].expires > wall]
+        due: list[NodeKey] = []
+        if wall >= self._next_expiry:
+            expiries = {key: member.certified.expires for key, member in self.members.items()}
+            due = [key for key, expires in expiries.items() if expires <= wall]
+            self._next_expiry = min((expires for expires in expiries.values() if expires > wall), default=inf)
+        past_expiry = self._members_past_expiry | self.expired
+        if due or (past_expiry and self._presence.is_outdated(wall)):
+            # Other members may have seen these nodes in the meantime.
+            self._presence.refresh(self._evicted_or_orphaned, wall)
+            due += past_expiry
+        if due or valid_again:
+            self.update([*due, *valid_again], wall)
+
+    def _reindex(self, node: NodeKey) -> set[NodeKey]:
+        """Update the indexes for a node. Returns the nodes whose verdicts may change because of that."""
+        before = self._indexed.get(node)
+        after = self.certified(node)
+        if after is not before:
+            self._indexed = self._indexed.delete(node) if after is None else self._indexed.set(node, after)
+        return self._reindex_keys(node, before, after) | self._reindex_invite(node, before, after)
+
+    def _reindex_keys(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
+        """Returns the nodes that claim an old or a new key of this node."""
+        old = _exchange_keys(before)
+        new = _exchange_keys(after)
+        for key in old - new:
+            others = tuple(other for other in self._key_claims[key] if other != node)
+            self._key_claims = self._key_claims.set(key, others) if others else self._key_claims.delete(key)
+        for key in new - old:
+            self._key_claims = self._key_claims.set(key, (*self._key_claims.get(key, ()), node))
+        return self._claimants(old | new)
+
+    def _claimants(self, keys: Iterable[bytes]) -> set[NodeKey]:
+        return {node for key in keys for node in self._key_claims.get(key, ())}
+
+    def _reindex_invite(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
+        """Returns the users of an invitation that has become overdrawn, or no longer is.
+
+        Evicted and orphaned nodes give their use back. So if a peer admits made-up nodes, its eviction undoes the harm.
+        """
+        was_out = node in self._evicted_or_orphaned
+        is_out = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
+        if is_out and not was_out:
+            self._evicted_or_orphaned = self._evicted_or_orphaned.set(node, None)
+        elif was_out and not is_out:
+            self._evicted_or_orphaned = self._evicted_or_orphaned.delete(node)
+        old_invite = None if was_out or before is None else before.joined_with
+        new_invite = None if is_out or after is None else after.joined_with
+        if old_invite == new_invite:
+            return set()
+        return self._count_use(old_invite, -1) | self._count_use(new_invite, 1)
+
+    def _count_use(self, invite: bytes | None, step: int) -> set[NodeKey]:
+        if invite is None:
+            return set()
+        was_overdrawn = self._is_overdrawn(invite)
+        self._invite_uses = self._invite_uses.set(invite, self._invite_uses.get(invite, 0) + step)
+        if self._is_overdrawn(invite) == was_overdrawn:
+            return set()
+        return {node for node, certified in self._indexed.items() if certified.invite == invite}
+
+    def _apply_verdicts(self, nodes: set[NodeKey], wall: int) -> None:
+        verdicts = {node: self.verdict(node, wall) for node in nodes}
+        members = self._updated_table(self.members, verdicts, Verdict.MEMBER)
+        quarantined = self._updated_table(self.quarantined, verdicts, Verdict.QUARANTINED)
+        expired = (self.expired - nodes) | {node for node in nodes if verdicts[node] is Verdict.EXPIRED}
+        past_expiry = {node for node in nodes if node in members and members[node].certified.expires <= wall}
+        self._members_past_expiry = (self._members_past_expiry - nodes) | past_expiry
+        if members is not self.members or quarantined is not self.quarantined or expired != self.expired:
+            self.members = members
+            self.quarantined = quarantined
+            self.expired = expired
+            self.version += 1
+
+    def _updated_table(self, table: Members, verdicts: dict[NodeKey, Verdict], wanted: Verdict) -> Members:
+        """The table of the nodes with the `wanted` verdict. It is the same object if nothing has changed."""
+        entries = {node: self._member(node) if verdict is wanted else None for node, verdict in verdicts.items()}
+        changed = {node: member for node, member in entries.items() if member is not table.get(node)}
+        return table.change(changed) if changed else table
+
+    def _member(self, node: NodeKey) -> Member:
+        record = self._replica.records[node]
+        existing = self.members.get(node) or self.quarantined.get(node)
+        if existing is not None and existing.record is record:
+            return existing
+        certified = self._chain.credentials[record.credential]
+        self._next_expiry = min(self._next_expiry, certified.expires)
+        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
+
+    # Explanations.
+
+    def departures(self, before: Members, wall: int) -> tuple[tuple[NodeKey, str], ...]:
+        """The nodes in `before` that are no longer members, each with the reason: `leave`, `evict`, or its verdict."""
         if before.ranks is self.members.ranks or not before:
             return ()
         nodes = (before.ranks.keys[rank] for rank in self.members.ranks.since(before.ranks).gone)
-        return tuple((node, self._why(node, wall)) for node in nodes)
+        return tuple((node, self._departure_reason(node, wall)) for node in nodes)
 
-    def _why(self, node: NodeKey, wall: int) -> str:
+    def _departure_reason(self, node: NodeKey, wall: int) -> str:
         verdict = self.verdict(node, wall)
         if verdict is not Verdict.REMOVED:
             return str(verdict.value)
         return Action.EVICT.value if self._replica.evictions(node) else Action.LEAVE.value
 
-    def _reindex(self, node: NodeKey) -> set[NodeKey]:
-        """Update the look-up tables for a node. Returns the other nodes that have to be judged again: those that share
-        a key with it, and the users of an invite that is now overdrawn, or no longer."""
-        before, after = self._last_certified(node), self._certified(node)
-        if before is None and after is None:
-            return set()
-        affected = self._claims.move(node, before, after)
-        old_invite = before.joined_with if before is not None and node not in self._ousted else None
-        # A node that is out does not count as a user of its invite. So if a peer lets in made-up nodes, its eviction
-        # undoes the harm.
-        is_ousted = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))
-        new_invite = None if is_ousted or after is None else after.joined_with
-        if is_ousted != (node in self._ousted):
-            self._ousted = self._ousted.set(node, None) if is_ousted else self._ousted.delete(node)
-        if old_invite != new_invite:
-            for invite, step in ((old_invite, -1), (new_invite, 1)):
-                if invite is not None:
-                    self._uses = self._uses.set(invite, self._uses.get(invite, 0) + step)
-                    affected |= self._users_if_overdraft_changed(invite)
-        return affected
+    def proof_of_removal(self, node: NodeKey, curve: bytes) -> list[AdminDocument]:
+        """The documents of admins that have ended a node's membership. Empty if the node is a member, has left, or has
+        another CURVE key than `curve`."""
+        certified = self.certified(node)
+        if certified is None or certified.curve != curve or node in self.members:
+            return []
+        return self.removals.documents_about(certified)
 
-    def _usurps(self, certified: CertifiedNode) -> bool:
-        """Whether a node claims a key without proof, and another node has proven that it holds this key. Proofs are
-        checked only if two nodes claim the same key."""
-        rivals = self._claims.rivals(certified)
-        if not rivals or self._proven(certified):
-            return False
-        others = (found for rival in rivals if (found := self._certified(rival)) is not None)
-        return any(
-            not self._replica.has_ended(rival) and not self.removals.is_orphaned(rival) and self._proven(rival)
-            for rival in others
-        )
+    def proof_of_absence(self, node: NodeKey, wall: int) -> list[Record]:
+        """The records in which other members report that they have not seen an expired node for a year."""
+        certified = self.certified(node)
+        return [] if certified is None or node not in self.expired else self._presence.proof(certified, wall)
 
-    def _proven(self, certified: CertifiedNode) -> bool:
-        certificate = self._chain.certificate(certified.certificate)
-        return isinstance(certificate, NodeCertificate) and certificate.proven
 
-    def _users_if_overdraft_changed(self, invite: bytes) -> set[NodeKey]:
-        """All users of an invite if it has become overdrawn, or no longer is."""
-        if self._overdrawn(invite) == (invite in self._overdrawn_before):
-            return set()
-        self._overdrawn_before ^= frozenset({invite})
-        known = (*self.members.values(), *self._quarantined.values())
-        everybody = (*(member.certified for member in known), *self._others.values())
-        return {certified.node for certified in everybody if certified.invite == invite}
-
-    def _last_certified(self, node: NodeKey) -> CertifiedNode | None:
-        known = self.get(node) or self._quarantined.get(node)
-        return self._others.get(node) if known is None else known.certified
-
-    def _judge(self, nodes: Iterable[NodeKey], wall: int) -> bool:
-        """Judge these nodes, and update the tables. Returns whether that changed anything."""
-        members: dict[NodeKey, Member | None] = {}
-        quarantined: dict[NodeKey, Member | None] = {}
-        expiry_changed: set[NodeKey] = set()
-        overdue: set[NodeKey] = set()
-        nodes = set(nodes)
-        for node in nodes:
-            verdict = self.verdict(node, wall)
-            was_member, was_quarantined = self.get(node), self._quarantined.get(node)
-            known = was_member or was_quarantined
-            member = self._member(node, known) if verdict is Verdict.MEMBER else None
-            in_quarantine = self._member(node, known) if verdict is Verdict.QUARANTINED else None
-            if member != was_member:
-                members[node] = member
-            if in_quarantine != was_quarantined:
-                quarantined[node] = in_quarantine
-            if (verdict is Verdict.EXPIRED) != (node in self._expired):
-                expiry_changed.add(node)
-            if member is not None and member.certified.expires <= wall:
-                overdue.add(node)
-            certified = self._certified(node) if member is None and in_quarantine is None else None
-            if certified is not None:
-                self._others = self._others.set(node, certified)
-            elif node in self._others:
-                self._others = self._others.delete(node)
-        self._expired ^= frozenset(expiry_changed)
-        if overdue or self._overdue:
-            self._overdue = self._overdue - nodes | overdue
-        self._changed.update(members)
-        if quarantined:
-            self._quarantined = self._quarantined.change(quarantined)
-        changed = bool(members or quarantined or expiry_changed)
-        self.version += changed
-        return changed
-
-    def _member(self, node: NodeKey, before: Member | None) -> Member:
-        record = self._replica.records[node]
-        if before is not None and before.record is record:
-            return before
-        certified = self._chain.certified(record.credential)
-        assert certified is not None, "verdict looked it up"
-        self._next_expiry = min(self._next_expiry, certified.expires)
-        return Member(node, record, certified, overlay_address(self._mesh, certified.wireguard, record.collision))
-
-    def _certified(self, node: NodeKey) -> CertifiedNode | None:
-        record = self._replica.records.get(node)
-        return None if record is None else self._chain.certified(record.credential)
-
-    def _overdrawn(self, invite: bytes) -> bool:
-        certificate = self._chain.issuer(invite)
-        return isinstance(certificate, InviteCertificate) and self._uses.get(invite, 0) > certificate.uses
+def _exchange_keys(certified: CertifiedNode | None) -> frozenset[bytes]:
+    return frozenset() if certified is None else frozenset({certified.wireguard, certified.curve})

@@ -1,78 +1,62 @@
-"""Rumour mongering: documents that are new here go to the neighbours at once, and documents that were known go to
-nobody.
+"""Rumour mongering: a document that is new on this node goes to its neighbours, and a known document goes nowhere.
 
-So each rumour ends by itself. `repair` finds the documents that a node has missed.
+So each rumour ends by itself. `repair.py` finds the documents that a node has missed.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable
 
+from smeg import messages as m
+from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import Remove
-from smeg.membership.intake import IntakeResult
-from smeg.membership.ledger import Ledger
+from smeg.membership.ledger import Ledger, LedgerChanges
 from smeg.wire import Word, chunks
 
 RUMOUR_WINDOW = 0.05
-"""seconds between two messages with news. The first one goes at once."""
-
-
-@dataclass(slots=True)
-class News:
-    """Documents that have to be passed on, and the members that have sent them."""
-
-    certificates: dict[bytes, None] = field(default_factory=dict)
-    """Raw certificates, issuers before what they issued."""
-    statements: dict[tuple[NodeKey, type[Record | Remove | Annex], str], bytes] = field(default_factory=dict)
-    """Raw statements. A newer one replaces an older one of the same kind about the same node and, for annexes, under
-    the same label."""
-    senders: set[NodeKey] = field(default_factory=set)
-
-    def payloads(self) -> Iterator[bytes]:
-        return chunks(Word.DOCUMENTS, [*self.certificates, *self.statements.values()])
-
-    def is_known_to(self, node: NodeKey) -> bool:
-        """Whether this node has sent all of the news."""
-        return self.senders == {node}
+"""The shortest time between two rumours, in seconds. Documents that arrive within it are sent together."""
 
 
 class Rumours:
-    """`ledger` has the certificates that others need to verify the news."""
-
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
-        self._news = News()
+        self._certificates: dict[bytes, None] = {}
+        """The raw certificates that the neighbours need to verify `_statements`, issuers first."""
+        self._statements: dict[tuple[NodeKey, type[Record | Remove | Annex], str], bytes] = {}
+        """The raw documents to send, by node, type, and label of an annex. So only the newest of each is sent."""
+        self._senders: set[NodeKey | None] = set()
         self._sent_at = -RUMOUR_WINDOW
         self.due_at: float | None = None
-        """When the news goes to the neighbours; None while there is nothing new."""
+        """When to call `send`; None while there is nothing to send."""
 
-    def add(self, taken: IntakeResult, sender: NodeKey | None, now: float) -> None:
-        """Note the documents that count now. `sender` is the member that sent them; None for documents from this node,
-        or from a stranger."""
+    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> float:
+        """Queue the accepted documents, and return `due_at`. `sender` is None for this node and for strangers."""
         chain = self._ledger.chain
-        for node, statements in taken.changed.items():
-            if node in taken.first_seen:
+        for node, statements in changes.changed.items():
+            if node in changes.newly_certified:
                 credential = self._ledger.replica.records[node].credential
-                self._news.certificates.update(dict.fromkeys(chain.lineage(credential)))
+                self._certificates.update(dict.fromkeys(chain.credential_with_issuers(credential)))
             for statement in statements:
                 *issuers, raw = chain.with_issuers(statement)
-                self._news.certificates.update(dict.fromkeys(issuers))
-                self._news.statements[node, type(statement), ""] = raw
-        for annex in taken.annexes:
-            self._news.statements[annex.node, Annex, annex.label] = annex.raw
-        if taken.changed or taken.annexes:
-            if sender is not None:
-                self._news.senders.add(sender)
-            if self.due_at is None:
-                self.due_at = max(now, self._sent_at + RUMOUR_WINDOW)
+                self._certificates.update(dict.fromkeys(issuers))
+                self._statements[node, type(statement), ""] = raw
+        for annex in changes.annexes:
+            self._statements[annex.node, Annex, annex.label] = annex.raw
+        self._senders.add(sender)
+        if self.due_at is None:
+            self.due_at = max(now, self._sent_at + RUMOUR_WINDOW)
+        return self.due_at
 
-    def take(self, now: float) -> News | None:
-        """The news, if it is due now."""
-        if self.due_at is None or now < self.due_at:
-            return None
-        news, self._news, self.due_at, self._sent_at = self._news, News(), None, now
-        return news
+    def send(self, neighbours: Iterable[NodeKey], now: float) -> list[Message]:
+        """Empty the queue. A neighbour from which all queued documents came is skipped."""
+        to = tuple(key for key in neighbours if self._senders != {key})
+        payloads = chunks(Word.DOCUMENTS, [*self._certificates, *self._statements.values()])
+        self._certificates.clear()
+        self._statements.clear()
+        self._senders.clear()
+        self._sent_at = now
+        self.due_at = None
+        return [m.Spread(self._ledger.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []

@@ -1,7 +1,7 @@
-"""The members behind the connections: which member of which mesh has a CURVE key, and which messages it may send.
+"""The switchboard of the Gossip actor: which member of which mesh is behind a connection, and how to reach a member.
 
 A connection proves one CURVE key and serves all meshes. A member of mesh A is a stranger in mesh B. A stranger may only
-ask to join, and answer if this node dialled it. What a message claims about its sender is never looked at.
+ask to join, and answer if this node has dialled it. What a message claims about its sender is ignored.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from smeg.messages import Channel
 from smeg.model.members import Members
 
 FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
-"""The channels on which a node that is no member yet may answer if this node dialled it. A joining node knows no
-members."""
+"""The channels on which a stranger may answer if this node has dialled it. To a joining node, all members are
+strangers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,8 +77,7 @@ class Switchboard:
     def holders(self, mesh: str, curves: Iterable[bytes]) -> dict[bytes, Member]:
         """The members of a mesh that hold these keys, by key. Keys that no member holds are left out."""
         members = self._members.get(mesh, Members())
-        found = ((curve, members.holder(curve)) for curve in curves)
-        return {curve: members[holder] for curve, holder in found if holder is not None}
+        return {curve: members[members.curves[curve]] for curve in curves if curve in members.curves}
 
     def meshes_of(self, curve: bytes) -> list[str]:
         """The meshes for which this key was dialled, or in which a member holds it."""
@@ -91,26 +90,27 @@ class Switchboard:
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 
     def is_client(self, node: NodeKey) -> bool | None:
-        """Whether nobody dials this node, because it is a client in all its meshes. None if it is in no mesh."""
-        found = [member for members in self._members.values() if (member := members.get(node)) is not None]
-        return all(member.role is Role.CLIENT for member in found) if found else None
+        """Whether a node is a client in all its meshes, so that nobody dials it. None if it is in no mesh."""
+        roles = {members[node].role for members in self._members.values() if node in members}
+        return roles == {Role.CLIENT} if roles else None
 
     def is_metered(self, node: NodeKey) -> bool:
-        """Whether this node pays for each byte."""
+        """Whether a node pays for each byte."""
         return any(node in members.metered for members in self._members.values())
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
         """The endpoints at which the holder of a key can be dialled as a member. Empty if it is a client in all its
         meshes."""
-        found = ((mesh, self._members[mesh][holder]) for mesh, holder in self.members_with(curve))
-        peers = ((mesh, member) for mesh, member in found if member.role is Role.PEER)
-        return tuple(dict.fromkeys(endpoint for peer in peers for endpoint in self._published(*peer)))
+        endpoints: list[Endpoint] = []
+        for mesh, holder in self.members_with(curve):
+            member = self._members[mesh][holder]
+            if member.role is Role.PEER:
+                endpoints += self._gossip_endpoints(mesh, member)
+        return tuple(dict.fromkeys(endpoints))
 
-    def _published(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
-        found = self._code_endpoints.get(mesh)
-        return (
-            gossip_endpoints(found.get(member.certified.curve), member.record.gossip) if found else member.record.gossip
-        )
+    def _gossip_endpoints(self, mesh: str, member: Member) -> tuple[Endpoint, ...]:
+        code_endpoint = self._code_endpoints.get(mesh, {}).get(member.certified.curve)
+        return gossip_endpoints(code_endpoint, member.record.gossip)
 
     def peers(self, but: NodeKey) -> Iterator[bytes]:
         """The CURVE keys of all peers, except the node `but`."""
@@ -127,8 +127,9 @@ class Switchboard:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
         # A token or another host may know other endpoints. The member may have moved since it signed its record.
         dialled = self._dialled.get((mesh, member.certified.curve), ())
-        known = self._published(mesh, member)
-        endpoints = tuple(dict.fromkeys((*known, *dialled))) if dialled else known
+        endpoints = self._gossip_endpoints(mesh, member)
+        if dialled:
+            endpoints = tuple(dict.fromkeys((*endpoints, *dialled)))
         if member.role is Role.CLIENT:
             # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
             # others out.
@@ -141,18 +142,18 @@ class Switchboard:
             return ConnectionTarget(message.to, self._dialled.get((message.mesh, message.to), ()))
         return self.member(message.mesh, message.to)
 
-    def receive(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> m.Received:
+    def receive(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
         """Make a message of what came over a connection that has proven the key `curve`. Raises `RemoteError` if it may
         not pass."""
         if not MESH_ID.match(mesh):
             raise RemoteError("malformed", "the gossip message names no mesh")
         try:
-            known = Channel(channel)
+            channel = Channel(channel_id)
         except ValueError as error:
-            raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel!r}") from error
+            raise RemoteError("malformed", f"the gossip message uses the unknown channel {channel_id!r}") from error
         members = self._members.get(mesh)
         sender = members.holder(curve) if members is not None else None
-        dialled = known in FROM_THE_DIALLED and (mesh, curve) in self._dialled
-        if sender is None and known is not Channel.JOIN and not dialled:
+        may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
+        if sender is None and channel is not Channel.JOIN and not may_answer:
             raise RemoteError("not-a-member", "the gossip message is from a node that is not in that mesh")
-        return m.Received(mesh, known, sender, curve, payload)
+        return m.Received(mesh, channel, sender, curve, payload)

@@ -30,11 +30,11 @@ from tests.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, a
 MESH = MadeMesh("certificates")
 FOUNDER = MESH.founder()
 INVITE = MESH.invite("many", uses=5)
-GUEST = MESH.joined("guest", INVITE, FOUNDER)
-CLIENT = MESH.joined("client", INVITE, GUEST, given=grant(Role.CLIENT))
+PEER = MESH.joined("peer", INVITE, FOUNDER)
+CLIENT = MESH.joined("client", INVITE, PEER, given=grant(Role.CLIENT))
 
 
-def established(documents: list[bytes], credential: bytes) -> CertifiedNode:
+def verified(documents: list[bytes], credential: bytes) -> CertifiedNode:
     return Chain(MESH.id, VERIFIER).establish(credential, advertised(documents))
 
 
@@ -48,23 +48,23 @@ def refusal(*documents: Document) -> str:
     return refused.value.problem.code
 
 
-def test_a_credential_proves_the_whole_standing_of_a_node() -> None:
-    standing = established(CLIENT.certificates, CLIENT.credential)
-    assert (standing.node, standing.role, standing.serial) == (CLIENT.key, Role.CLIENT, 1)
-    assert standing.wireguard == x25519_public(CLIENT.wireguard)
-    assert standing.curve == x25519_public(CLIENT.curve)
-    assert (standing.invite, standing.admin) == (INVITE.document.hash, MESH.admin.hash)
-    assert (standing.countersigner, standing.parent and standing.parent.serial) == (GUEST.key, 1)
-    assert [at.node for at in standing.with_ancestors()] == [CLIENT.key, GUEST.key, FOUNDER.key]
+def test_a_credential_proves_the_keys_the_role_and_the_ancestors_of_a_node() -> None:
+    certified = verified(CLIENT.certificates, CLIENT.credential)
+    assert (certified.node, certified.role, certified.serial) == (CLIENT.key, Role.CLIENT, 1)
+    assert certified.wireguard == x25519_public(CLIENT.wireguard)
+    assert certified.curve == x25519_public(CLIENT.curve)
+    assert (certified.invite, certified.admin) == (INVITE.document.hash, MESH.admin.hash)
+    assert (certified.countersigner, certified.parent and certified.parent.serial) == (PEER.key, 1)
+    assert [at.node for at in certified.with_ancestors()] == [CLIENT.key, PEER.key, FOUNDER.key]
 
 
 def test_the_order_in_which_certificates_are_offered_does_not_matter() -> None:
-    for documents in permutations(GUEST.certificates):
-        assert established(list(documents), GUEST.credential).node == GUEST.key
+    for documents in permutations(PEER.certificates):
+        assert verified(list(documents), PEER.credential).node == PEER.key
 
 
 @pytest.mark.parametrize("absent", range(len(CLIENT.credentials) - 1))
-def test_a_chain_with_any_link_missing_says_so_at_once_and_keeps_nothing_that_proves_it(absent: int) -> None:
+def test_a_chain_with_any_link_missing_names_it_and_stores_no_credential(absent: int) -> None:
     """If the chain waited for the missing certificate, the daemon would hang."""
     chain = Chain(MESH.id, VERIFIER)
     credentials = [each for at, each in enumerate(CLIENT.credentials) if at != absent]
@@ -76,12 +76,12 @@ def test_a_chain_with_any_link_missing_says_so_at_once_and_keeps_nothing_that_pr
 
 
 @QUICK
-@given(st.sets(st.sampled_from(range(len(CLIENT.credentials)))), st.sampled_from([GUEST, CLIENT]))
+@given(st.sets(st.sampled_from(range(len(CLIENT.credentials)))), st.sampled_from([PEER, CLIENT]))
 def test_any_part_of_a_chain_is_enough_or_is_refused(present: set[int], node: Node) -> None:
     credentials = [CLIENT.credentials[at].raw for at in present]
     needed = set(node.certificates)
     try:
-        assert established(credentials, node.credential).node == node.key
+        assert verified(credentials, node.credential).node == node.key
         assert needed <= set(credentials)
     except MissingDocuments:
         assert not needed <= set(credentials)
@@ -96,7 +96,7 @@ def test_forged_countersignatures_that_name_each_other_cost_no_time() -> None:
         credentials.append(seal_countersignature(below, below))
         below = credentials[-1].hash
     with pytest.raises(MissingDocuments) as missing:
-        established([each.raw for each in credentials], below)
+        verified([each.raw for each in credentials], below)
     assert missing.value.hashes == {bytes(32)}
 
 
@@ -128,7 +128,7 @@ def test_a_certificate_is_accepted_exactly_when_it_only_narrows_its_issuers(wide
     invite = MESH.invite("grants", given=wide)
     node = MESH.joined("node", invite, FOUNDER, given=given_)
     if narrows:
-        assert established(node.certificates, node.credential).node == node.key
+        assert verified(node.certificates, node.credential).node == node.key
     else:
         assert refusal(*node.credentials) == "too-broad"
 
@@ -170,17 +170,11 @@ def test_a_node_certificate_that_nobody_countersigned_is_not_kept() -> None:
             chain.establish(certificate.hash, credentials)
         forged = new_countersignature(certificate, FOUNDER.credential, WALL, secret("nobody"))
         with pytest.raises(RemoteError):
-            chain.establish(
-                forged.hash, advertised([*FOUNDER.certificates, *map(raw_of, (forged, certificate))]) | credentials
-            )
+            chain.establish(forged.hash, advertised([*FOUNDER.certificates, forged.raw, certificate.raw]) | credentials)
         genuine = new_countersignature(certificate, FOUNDER.credential, WALL, FOUNDER.identity)
         with pytest.raises(MissingDocuments):
             chain.establish(genuine.hash, advertised([genuine.raw]))
-    assert len(chain) == 3
-
-
-def raw_of(document: Document) -> bytes:
-    return document.raw
+    assert len(chain.documents()) == 3
 
 
 def test_signatures_by_the_wrong_key_are_refused_at_every_link() -> None:
@@ -204,10 +198,10 @@ def test_no_certificate_counts_that_names_another_mesh() -> None:
     elsewhere = MadeMesh("elsewhere").id
     invite = new_invite(replace(MESH.admin, mesh=elsewhere), MESH.admin_seed, node_key(INVITE.seed), 1, 1, WALL, NARROW)
     assert refusal(*MESH.joined("node", Invite(invite, INVITE.seed), FOUNDER, given=NARROW).credentials) == "wrong-mesh"
-    named = replace(GUEST.credentials[-2], mesh=elsewhere)
-    assert refusal(
-        *GUEST.credentials[:-1], new_countersignature(named, FOUNDER.credential, WALL, FOUNDER.identity)
-    ) == ("wrong-mesh")
+    named = replace(PEER.credentials[-2], mesh=elsewhere)
+    assert refusal(*PEER.credentials[:-1], new_countersignature(named, FOUNDER.credential, WALL, FOUNDER.identity)) == (
+        "wrong-mesh"
+    )
 
 
 def read_again(document: Document) -> Document:
@@ -218,7 +212,7 @@ def read_again(document: Document) -> Document:
 def test_a_countersignature_counts_until_the_deadline_and_not_after(at: int, fine: bool) -> None:
     node = MESH.joined("late", INVITE, FOUNDER, at=at)
     if fine:
-        assert established(node.certificates, node.credential).node == node.key
+        assert verified(node.certificates, node.credential).node == node.key
     else:
         assert refusal(*node.credentials) == "token-expired"
 
@@ -226,20 +220,20 @@ def test_a_countersignature_counts_until_the_deadline_and_not_after(at: int, fin
 def test_neither_a_client_nor_the_node_itself_may_countersign() -> None:
     by_client = MESH.joined("x", INVITE, CLIENT)
     assert refusal(*by_client.credentials) == "no-authority"
-    by_itself = MESH.joined("guest", INVITE, GUEST, serial=2)
+    by_itself = MESH.joined("peer", INVITE, PEER, serial=2)
     assert refusal(*by_itself.credentials) == "no-authority"
 
 
-def test_documents_in_each_others_place_are_malformed() -> None:
-    certificate = GUEST.credentials[-2]
+def test_documents_of_the_wrong_kind_are_malformed() -> None:
+    certificate = PEER.credentials[-2]
     admin_issued = FOUNDER.credentials[-1]
-    assert refusal(*GUEST.credentials, seal_countersignature(INVITE.document.hash, FOUNDER.credential)) == "malformed"
-    assert refusal(*GUEST.credentials, seal_countersignature(certificate.hash, INVITE.document.hash)) == "malformed"
-    assert refusal(*GUEST.credentials, seal_countersignature(admin_issued.hash, GUEST.credential)) == "malformed"
-    assert refusal(*GUEST.credentials, seal_countersignature(GUEST.credential, GUEST.credential)) == "malformed"
-    under_node = new_node(admin_issued, FOUNDER.identity, GUEST.key, GUEST.key, GUEST.key, 1, NARROW)
+    assert refusal(*PEER.credentials, seal_countersignature(INVITE.document.hash, FOUNDER.credential)) == "malformed"
+    assert refusal(*PEER.credentials, seal_countersignature(certificate.hash, INVITE.document.hash)) == "malformed"
+    assert refusal(*PEER.credentials, seal_countersignature(admin_issued.hash, PEER.credential)) == "malformed"
+    assert refusal(*PEER.credentials, seal_countersignature(PEER.credential, PEER.credential)) == "malformed"
+    under_node = new_node(admin_issued, FOUNDER.identity, PEER.key, PEER.key, PEER.key, 1, NARROW)
     assert refusal(under_node) == "malformed"
-    under_invite = new_invite(INVITE.document, INVITE.seed, GUEST.key, 1, 1, WALL, NARROW)
+    under_invite = new_invite(INVITE.document, INVITE.seed, PEER.key, 1, 1, WALL, NARROW)
     assert refusal(INVITE.document, under_invite) == "malformed"
 
 
@@ -248,8 +242,8 @@ def test_a_certificate_for_a_key_of_small_order_is_refused_when_read() -> None:
     for document, code in (
         (new_admin(MESH.root, small, 1, NARROW), "bad-key"),
         (new_invite(MESH.admin, MESH.admin_seed, small, 1, 1, WALL, NARROW), "bad-key"),
-        (new_node(INVITE.document, INVITE.seed, small, GUEST.key, GUEST.key, 1, NARROW), "bad-key"),
-        (new_node(INVITE.document, INVITE.seed, GUEST.key, wrong, wrong, 1, NARROW), "malformed"),
+        (new_node(INVITE.document, INVITE.seed, small, PEER.key, PEER.key, 1, NARROW), "bad-key"),
+        (new_node(INVITE.document, INVITE.seed, PEER.key, wrong, wrong, 1, NARROW), "malformed"),
     ):
         with pytest.raises(RemoteError) as refused:
             VERIFIER.read(document.raw)
@@ -270,29 +264,32 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
         except RemoteError as error:
             codes.append(error.problem.code)
     assert codes == ["invite-flooded"] * 5
-    assert len(chain) == 3 + 2 * (2 + USES_SLACK)
+    assert len(chain.documents()) == 3 + 2 * (2 + USES_SLACK)
 
 
 def test_the_documents_of_a_chain_let_another_chain_verify_it() -> None:
     chain = Chain(MESH.id, VERIFIER)
     chain.establish(CLIENT.credential, advertised(CLIENT.certificates))
     for documents in (chain.documents(), chain.ancestry([CLIENT.credential])):
-        assert established(documents, CLIENT.credential).node == CLIENT.key
+        assert verified(documents, CLIENT.credential).node == CLIENT.key
     receiver = Chain(MESH.id, VERIFIER)
-    receiver.establish(GUEST.credential, advertised(GUEST.certificates))
-    assert receiver.establish(CLIENT.credential, advertised(chain.lineage(CLIENT.credential))).node == CLIENT.key
+    receiver.establish(PEER.credential, advertised(PEER.certificates))
+    assert (
+        receiver.establish(CLIENT.credential, advertised(chain.credential_with_issuers(CLIENT.credential))).node
+        == CLIENT.key
+    )
 
 
-def test_stored_certificates_are_drained_once_and_ancestors_first() -> None:
+def test_stored_certificates_are_reported_once_and_ancestors_first() -> None:
     chain = Chain(MESH.id, VERIFIER)
-    chain.establish(GUEST.credential, advertised(GUEST.certificates))
-    assert established(chain.drain(), GUEST.credential).node == GUEST.key
+    chain.establish(PEER.credential, advertised(PEER.certificates))
+    assert verified(chain.pop_new(), PEER.credential).node == PEER.key
     credentials = advertised([*CLIENT.certificates, MESH.certificate("nobody", INVITE).raw])
     for credential in (CLIENT.credential, MESH.certificate("nobody", INVITE).hash):
         with suppress(RemoteError):
             chain.establish(credential, credentials)
-    assert chain.drain() == CLIENT.certificates[-2:]
-    assert chain.drain() == []
+    assert chain.pop_new() == CLIENT.certificates[-2:]
+    assert chain.pop_new() == []
 
 
 def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
@@ -303,14 +300,14 @@ def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
         above = replace(node, credentials=node.credentials[-1:])
         node = MESH.joined(f"line {index % 2}", invite, above, serial=index + 2)
         credentials |= dict.fromkeys(node.certificates)
-    standing = established(list(credentials), node.credential)
-    assert sum(1 for _ in standing.with_ancestors()) == 401
-    assert repr(standing)
-    assert standing == established(list(credentials), node.credential)
+    certified = verified(list(credentials), node.credential)
+    assert sum(1 for _ in certified.with_ancestors()) == 401
+    assert repr(certified)
+    assert certified == verified(list(credentials), node.credential)
 
 
 def test_an_invite_that_nobody_has_used_is_kept_with_the_admin_that_gave_it() -> None:
     invite = MESH.invite("unused").document
     chain = Chain(MESH.id, VERIFIER)
-    chain.establish_invite(invite.hash, advertised([MESH.admin.raw, invite.raw]))
-    assert chain.lineage_of_certificate(invite.hash) == [MESH.admin.raw, invite.raw]
+    chain.verify_invite(VERIFIER.read(invite.raw), advertised([MESH.admin.raw]))
+    assert chain.ancestry([invite.hash]) == [MESH.admin.raw, invite.raw]

@@ -23,16 +23,16 @@ from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, secret
 MESH = MadeMesh("documents")
 FOUNDER = MESH.founder()
 INVITE = MESH.invite("one")
-GUEST = MESH.joined("guest", INVITE, FOUNDER)
-RECORD = GUEST.record(2, OwnRecord("guest", (Endpoint("192.0.2.1", 51800),), via=(FOUNDER.key,)))
+JOINED = MESH.joined("joined", INVITE, FOUNDER)
+RECORD = JOINED.record(2, OwnRecord("joined", (Endpoint("192.0.2.1", 51800),), via=(FOUNDER.key,)))
 SPECIMENS = [
     MESH.admin,
     INVITE.document,
-    GUEST.credentials[-2],
-    GUEST.credentials[-1],
+    JOINED.credentials[-2],
+    JOINED.credentials[-1],
     RECORD,
-    GUEST.leave(3),
-    MESH.evict(GUEST, [FOUNDER]),
+    JOINED.leave(3),
+    MESH.evict(JOINED, [FOUNDER]),
 ]
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers(-(2**63), 2**64 - 1) | st.floats() | st.text(max_size=20),
@@ -65,21 +65,29 @@ def survives(raw: bytes) -> None:
 @example(bytes(64) + b"\xff\xfe")
 @example(b"")
 @example(bytes(MAX_REMOVE + 1))
-def test_any_bytes_are_a_statement_or_an_error_about_others(data: bytes) -> None:
+def test_any_bytes_are_a_statement_or_a_remote_error(data: bytes) -> None:
     survives(data)
     survives(bytes(SIGNATURE_BYTES) + data)
 
 
 @QUICK
 @given(st.sampled_from(SPECIMENS), st.sampled_from(FIELDS), JSON)
-def test_any_value_in_any_field_is_read_or_an_error_about_others(document: Any, name: str, value: object) -> None:
+def test_any_value_in_any_field_is_read_or_a_remote_error(document: Any, name: str, value: object) -> None:
     encoded = orjson.dumps({**body(document.raw), name: value})
     survives(document.raw[:SIGNATURE_BYTES] + encoded)
 
 
+@pytest.mark.parametrize("document", SPECIMENS, ids=lambda document: f"{document.kind}")
+def test_deeply_nested_json_in_any_field_is_read_or_a_remote_error(document: Any) -> None:
+    """The JSON parser allows more levels than Python's recursion limit. Any stranger can send a document."""
+    for name in FIELDS:
+        encoded = orjson.dumps({**body(document.raw), name: "nested"})
+        survives(document.raw[:SIGNATURE_BYTES] + encoded.replace(b'"nested"', b"[" * 1020 + b"]" * 1020))
+
+
 @QUICK
 @given(st.sampled_from(SPECIMENS), st.sampled_from(FIELDS))
-def test_a_missing_field_is_a_default_or_an_error_about_others(document: Any, name: str) -> None:
+def test_a_missing_field_is_a_default_or_a_remote_error(document: Any, name: str) -> None:
     fields = body(document.raw)
     fields.pop(name, None)
     survives(document.raw[:SIGNATURE_BYTES] + orjson.dumps(fields))
@@ -88,7 +96,7 @@ def test_a_missing_field_is_a_default_or_an_error_about_others(document: Any, na
 @pytest.mark.parametrize("document", SPECIMENS, ids=lambda document: f"{document.kind}")
 def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) -> None:
     """Flip one bit in each byte of the document. The rest of the bundle stays valid."""
-    bundle = [*GUEST.certificates, RECORD.raw, GUEST.leave(3).raw, MESH.evict(GUEST, [FOUNDER]).raw]
+    bundle = [*JOINED.certificates, RECORD.raw, JOINED.leave(3).raw, MESH.evict(JOINED, [FOUNDER]).raw]
     bundle = list(dict.fromkeys(bundle))
     at = bundle.index(document.raw)
     verifier = Verifier(bound=10_000)
@@ -111,11 +119,11 @@ def test_a_signature_counts_for_its_own_kind_only(document: Any, kind: Kind) -> 
 
 
 def test_unknown_fields_and_odd_spelling_survive_as_they_were_signed() -> None:
-    content = orjson.dumps({**body(GUEST.record(2).raw), "future": {"a": [1, None]}}, option=orjson.OPT_INDENT_2)
-    raw = sign(GUEST.identity, signed_part(Kind.RECORD, content)) + content
+    content = orjson.dumps({**body(JOINED.record(2).raw), "future": {"a": [1, None]}}, option=orjson.OPT_INDENT_2)
+    raw = sign(JOINED.identity, signed_part(Kind.RECORD, content)) + content
     ledger = NodeLedger(MESH.id)
-    ledger.take([*GUEST.certificates, raw])
-    assert ledger.members[GUEST.key].record.document.raw == raw
+    ledger.take([*JOINED.certificates, raw])
+    assert ledger.members[JOINED.key].record.document.raw == raw
     second = NodeLedger(MESH.id)
     second.take(ledger.everything())
     assert raw in second.everything()
@@ -125,10 +133,10 @@ def test_unknown_fields_and_odd_spelling_survive_as_they_were_signed() -> None:
 def test_a_certificate_with_unknown_fields_admits_and_is_relayed_as_it_was_signed() -> None:
     content = orjson.dumps({"future": 1, **body(INVITE.document.raw)})
     raw = sign(MESH.admin_seed, signed_part(Kind.INVITE, content)) + content
-    guest = MESH.joined("guest", type(INVITE)(read(raw), INVITE.seed), FOUNDER)
+    joined = MESH.joined("joined", type(INVITE)(read(raw), INVITE.seed), FOUNDER)
     ledger = NodeLedger(MESH.id)
-    ledger.take(guest.documents())
-    assert guest.key in ledger.members
+    ledger.take(joined.documents())
+    assert joined.key in ledger.members
     assert raw in ledger.everything()
 
 
@@ -137,7 +145,7 @@ def test_documents_of_another_mesh_are_refused_one_by_one() -> None:
     stranger = other.founder()
     ledger = NodeLedger(MESH.id)
     ledger.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
-    assert ledger.intake.refused == {"wrong-mesh": 5}
+    assert ledger.ledger.refused == {"wrong-mesh": 5}
     assert ledger.everything() == []
 
 
@@ -148,7 +156,7 @@ def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
     forged = seal(Kind.ADMIN, MESH.id, {k: v for k, v in fields.items() if k not in ("kind", "mesh")}, secret("x"))
     ledger = NodeLedger(MESH.id)
     ledger.take([forged.raw])
-    assert ledger.intake.refused == {"wrong-root": 1}
+    assert ledger.ledger.refused == {"wrong-root": 1}
 
 
 @pytest.mark.parametrize(
@@ -167,30 +175,30 @@ def test_a_certificate_with_something_else_than_prefixes_is_refused(prefix: str)
     [["x"], ["A" * 42], ["é"], [encode(bytes(31))], [encode(bytes(32))] * 2, [1], "A", [f"{n:043}" for n in range(17)]],
 )
 def test_a_record_with_something_else_than_different_keys_of_peers_is_refused(via: object) -> None:
-    fields = {**body(GUEST.record(2).raw), "via": via}
-    document = read(GUEST.record(2).raw[:SIGNATURE_BYTES] + orjson.dumps(fields))
+    fields = {**body(JOINED.record(2).raw), "via": via}
+    document = read(JOINED.record(2).raw[:SIGNATURE_BYTES] + orjson.dumps(fields))
     with pytest.raises(RemoteError) as refused:
         read_record(document)
     assert refused.value.problem.code == "malformed"
 
 
 @pytest.mark.parametrize("count", [0, 1, MAX_VIA])
-def test_a_record_names_up_to_so_many_peers_and_says_nothing_where_it_names_none(count: int) -> None:
+def test_a_record_names_up_to_so_many_peers_and_omits_the_field_if_it_names_none(count: int) -> None:
     via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(count))
-    document = GUEST.record(1, OwnRecord("x", via=via))
+    document = JOINED.record(1, OwnRecord("x", via=via))
     assert read_record(document).via == via
     assert (b'"via"' in document.raw) == (count > 0)
     assert read_record(document).document == document
 
 
-def test_a_client_that_says_as_much_as_it_may_has_a_record_that_fits() -> None:
+def test_the_largest_record_of_a_client_fits() -> None:
     via = tuple(NodeKey(secret(f"peer {number}").reveal()) for number in range(MAX_VIA))
     texts = (f"a={'x' * 253}",) * 4
     services = (Service("a" * 15, 65535, text=texts), Service("b" * 15, 65535, text=(f"a={'x' * 36}",)))
     profile = NodeProfile("a" * 63, "d" * 256, services)
     assert MAX_PROFILE - 48 < len(orjson.dumps(profile.fields())) <= MAX_PROFILE
     own = OwnRecord("n" * 63, keepalive=65535, collision=255, via=via, floor=MAX_COUNTER, profile=profile)
-    assert len(GUEST.record(MAX_COUNTER, own).raw) <= MAX_RECORD
+    assert len(JOINED.record(MAX_COUNTER, own).raw) <= MAX_RECORD
 
 
 def sized(node: Node, room: int) -> bytes:
@@ -218,28 +226,28 @@ def test_an_endpoint_that_nobody_can_dial_is_refused(host: str) -> None:
 
 def test_the_largest_evict_is_read_and_fits_into_a_gossip_message() -> None:
     admitted = frozenset(index.to_bytes(8, "big") for index in range(MAX_ADMITTED))
-    document = seal_evict(MESH.id, GUEST.key, 1, MESH.admin, MESH.admin_seed, admitted, "r" * 200)
+    document = seal_evict(MESH.id, JOINED.key, 1, MESH.admin, MESH.admin_seed, admitted, "r" * 200)
     assert len(document.raw) <= MAX_REMOVE
     assert read_remove(read(document.raw)).staying == admitted
 
 
 def test_the_cache_of_the_verifier_is_bounded_in_number_and_bytes() -> None:
     verifier = Verifier(bound=4, bound_bytes=3000)
-    records = [GUEST.record(counter).raw for counter in range(1, 12)]
+    records = [JOINED.record(counter).raw for counter in range(1, 12)]
     for record in records:
-        verifier.signed(verifier.read(record), GUEST.key)
-    assert [statement.document.raw for statement in verifier._read.values()] == records[-4:]
-    short = len(MESH.evict(GUEST, [FOUNDER]).raw)
-    large = seal_evict(MESH.id, GUEST.key, 1, MESH.admin, MESH.admin_seed, frozenset(), "r" * (3000 - short))
+        verifier.signed(verifier.read(record), JOINED.key)
+    assert [statement.document.raw for statement in verifier._parsed.values()] == records[-4:]
+    short = len(MESH.evict(JOINED, [FOUNDER]).raw)
+    large = seal_evict(MESH.id, JOINED.key, 1, MESH.admin, MESH.admin_seed, frozenset(), "r" * (3000 - short))
     assert 2900 < len(large.raw) <= 3000
     verifier.read(large.raw)
-    assert [statement.document.hash for statement in verifier._read.values()] == [large.hash]
-    assert len(verifier._signed) <= 4
+    assert [statement.document.hash for statement in verifier._parsed.values()] == [large.hash]
+    assert len(verifier._signatures) <= 4
 
 
 def test_a_signature_is_checked_once() -> None:
     verifier = Verifier()
-    record = verifier.read(GUEST.record(1).raw)
-    assert all(verifier.signed(record, GUEST.key) for _ in range(5))
+    record = verifier.read(JOINED.record(1).raw)
+    assert all(verifier.signed(record, JOINED.key) for _ in range(5))
     assert not verifier.signed(record, FOUNDER.key)
     assert verifier.verified == 2

@@ -28,7 +28,7 @@ OWN = write_token("home", MESH.admin, INVITE.document, INVITE.seed, CONTACTS).re
 CONTENT: dict[str, Any] = orjson.loads(from_base64(OWN[len(HEAD) :])[8:])
 
 
-def said(grant: Grant) -> dict[str, object]:
+def grant_json(grant: Grant) -> dict[str, object]:
     prefixes = [str(prefix) for prefix in grant.prefixes]
     return {"role": grant.role.value, "prefixes": prefixes, "exit": grant.exit, "expires": grant.expires}
 
@@ -53,7 +53,7 @@ def test_the_documented_token_says_what_is_documented() -> None:
         "hash": token.admin.document.hash.hex(),
         "key": token.admin.key.hex(),
         "serial": token.admin.serial,
-        **said(token.admin.grant),
+        **grant_json(token.admin.grant),
     } == VECTOR["admin"]
     assert {
         "hash": token.invite.document.hash.hex(),
@@ -62,7 +62,7 @@ def test_the_documented_token_says_what_is_documented() -> None:
         "serial": token.invite.serial,
         "uses": token.invite.uses,
         "deadline": token.invite.deadline,
-        **said(token.invite.grant),
+        **grant_json(token.invite.grant),
     } == VECTOR["invite"]
     dial = [{"curve": c.curve.hex(), "endpoints": [str(e) for e in c.endpoints]} for c in token.contacts]
     assert dial == VECTOR["dial"]
@@ -130,7 +130,7 @@ def test_a_token_is_found_in_what_was_pasted(how: str) -> None:
 
 
 @pytest.mark.parametrize("how", ["in quotes", "quoted in a mail", "as JSON", "in a shell script"])
-def test_damage_is_told_apart_also_in_what_was_pasted(how: str) -> None:
+def test_damage_is_distinguished_also_in_what_was_pasted(how: str) -> None:
     at = len(TEXT) // 2
     altered = TEXT[:at] + ("A" if TEXT[at] != "A" else "B") + TEXT[at + 1 :]
     assert code(PASTED[how].replace(TEXT[-5:], "")) == "token-cut"
@@ -160,7 +160,7 @@ def test_one_letter_changed_is_never_accepted(at: int, letter: str) -> None:
 @example(HEAD + "A")
 @example(HEAD + "A" * 20_000)
 @example("\ud800")
-def test_any_text_is_refused_with_an_error_about_here(text: str) -> None:
+def test_any_text_is_refused_with_a_local_error(text: str) -> None:
     assert code(text).startswith("token-")
 
 
@@ -186,6 +186,11 @@ def test_any_value_in_any_field_is_read_or_refused_as_damaged(name: str, value: 
     else:
         assert name == "dial"
         assert token.contacts in ((), CONTACTS)
+
+
+def test_deeply_nested_json_as_an_endpoint_is_refused_as_damaged() -> None:
+    content = orjson.dumps(CONTENT).replace(b'"[::1]:5"', b"[" * 1000 + b"]" * 1000)
+    assert code(coded(content)) == "token-damaged"
 
 
 def test_unknown_fields_are_ignored() -> None:

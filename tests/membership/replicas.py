@@ -20,7 +20,7 @@ def fill(replica: Replica, statements: Iterable[Statement]) -> Replica:
             case Annex():
                 replica.attach(statement)
             case _:
-                replica.remove(statement)
+                replica.add_remove(statement)
     return replica
 
 

@@ -49,7 +49,7 @@ def appoints(about: MadeMesh) -> list[bytes]:
 
 
 def admins(ledger: NodeLedger) -> list[bytes]:
-    return [admin.key for admin in ledger.roster.admins()]
+    return [admin.key for admin in ledger.roster.admins.current()]
 
 
 def keys(*found: MadeMesh) -> list[bytes]:
@@ -137,7 +137,7 @@ def test_a_lasting_evict_counts_again_when_its_admin_does_whenever_it_came() -> 
 def test_an_evict_counts_again_when_its_admin_does() -> None:
     made = Replica()
     for evict in (remove_of(document) for document in EVICTS[:2]):
-        made.remove(evict)
+        made.add_remove(evict)
     first = made.admin_documents[VICTIM.key]
     assert made.reselect(lambda evict: evict is not first) == [VICTIM.key]
     assert made.admin_documents[VICTIM.key] is not first
@@ -149,11 +149,11 @@ def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_f
     made = Replica()
     evicts = sorted((remove_of(document) for document in EVICTS), key=lambda evict: evict.order)
     for evict in evicts:
-        made.remove(evict)
-    made.spare(evicts[1])
+        made.add_remove(evict)
+    made.add_fallback(evicts[1])
     assert made.admin_documents[VICTIM.key] is evicts[2]
-    assert made.spares[VICTIM.key] is evicts[1]
-    assert made.drain() == [evicts[0].hash]
+    assert made.fallbacks[VICTIM.key] is evicts[1]
+    assert made.pop_obsolete() == [evicts[0].hash]
 
 
 def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:

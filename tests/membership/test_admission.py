@@ -1,4 +1,4 @@
-"""Admission of guests: which members may admit, which guests are admitted, and the code of each refusal."""
+"""Admission of nodes: which members may admit, which nodes are admitted, and the code of each refusal."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ import pytest
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
 from smeg.documents.keys import Secret, possession, x25519_public
-from smeg.documents.signing import Document
+from smeg.documents.records import CertifiedNode
+from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
 from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
@@ -24,14 +25,14 @@ INVITE = MESH.invite("one")
 
 
 @dataclass
-class Guest:
-    """A node with a token that asks `host` to admit it."""
+class Joiner:
+    """A node with a token that asks `peer` to admit it."""
 
-    label: str = "guest"
+    label: str = "joiner"
     invite: Invite = INVITE
     serial: int = 1
     given: Grant | None = None
-    host: Node = FOUNDER
+    peer: Node = FOUNDER
 
     @property
     def keys(self) -> Node:
@@ -43,7 +44,7 @@ class Guest:
 
     def request(self) -> tuple[list[bytes], bytes, bytes]:
         raw = self.certificate.raw
-        proof = possession(self.keys.wireguard, x25519_public(self.host.curve), raw)
+        proof = possession(self.keys.wireguard, x25519_public(self.peer.curve), raw)
         return [MESH.admin.raw, self.invite.document.raw, raw], proof, x25519_public(self.keys.curve)
 
 
@@ -54,54 +55,59 @@ def ledger() -> NodeLedger:
     return made
 
 
+def first_documents(joiner: Joiner, certified: CertifiedNode, made: NodeLedger) -> list[bytes]:
+    """The certificates and the first record of a node that was just admitted."""
+    node = replace(joiner.keys, credentials=(read(certified.raw_certificates[-1]),))
+    return [*made.chain.ancestry([certified.credential]), node.record(1).raw]
+
+
 def code(admission: Admission, documents: list[bytes], proof: bytes, curve: bytes) -> str:
     with pytest.raises(RemoteError) as refused:
         admission.countersign(documents, proof, curve)
     return refused.value.problem.code
 
 
-def refusal(guest: Guest, made: NodeLedger | None = None, wall: int = WALL) -> str:
+def refusal(joiner: Joiner, made: NodeLedger | None = None, wall: int = WALL) -> str:
     made = made or ledger()
     before = made.everything()
-    found = code(made.admission(guest.host, wall), *guest.request())
-    assert set(made.everything()) - set(before) <= {guest.invite.document.raw}
+    found = code(made.admission(joiner.peer, wall), *joiner.request())
+    assert set(made.everything()) - set(before) <= {joiner.invite.document.raw}
     return found
 
 
-def test_a_guest_with_a_token_is_let_in_and_every_member_can_check_it() -> None:
-    made, guest = ledger(), Guest()
-    standing = made.admission(FOUNDER).countersign(*guest.request())
-    assert (standing.node, standing.countersigner) == (guest.keys.key, FOUNDER.key)
-    joined = replace(guest.keys, credentials=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
+def test_a_node_with_a_token_is_let_in_and_every_member_can_check_it() -> None:
+    made, joiner = ledger(), Joiner()
+    certified = made.admission(FOUNDER).countersign(*joiner.request())
+    assert (certified.node, certified.countersigner) == (joiner.keys.key, FOUNDER.key)
     other = ledger()
-    other.take([*made.chain.ancestry([standing.credential]), joined.record(1).raw])
-    assert guest.keys.key in other.members
+    other.take(first_documents(joiner, certified, made))
+    assert joiner.keys.key in other.members
 
 
 def test_asking_twice_gets_the_same_answer_and_costs_no_use() -> None:
-    made, guest = ledger(), Guest()
-    first = made.admission(FOUNDER).countersign(*guest.request())
-    assert made.admission(FOUNDER).countersign(*guest.request()) is first
-    assert made.admission(FOUNDER, WALL + 2 * DAY).countersign(*guest.request()) is first
+    made, joiner = ledger(), Joiner()
+    first = made.admission(FOUNDER).countersign(*joiner.request())
+    assert made.admission(FOUNDER).countersign(*joiner.request()) is first
+    assert made.admission(FOUNDER, WALL + 2 * DAY).countersign(*joiner.request()) is first
 
 
 def test_a_node_that_lost_everything_comes_back_with_its_token_and_its_key() -> None:
     made = ledger()
-    made.admission(FOUNDER).countersign(*Guest(serial=1).request())
-    assert made.admission(FOUNDER).countersign(*Guest(serial=2).request()).serial == 2
+    made.admission(FOUNDER).countersign(*Joiner(serial=1).request())
+    assert made.admission(FOUNDER).countersign(*Joiner(serial=2).request()).serial == 2
 
 
 def used_up(made: NodeLedger) -> None:
-    made.admission(FOUNDER).countersign(*Guest("first").request())
+    made.admission(FOUNDER).countersign(*Joiner("first").request())
 
 
 def evicted(made: NodeLedger) -> None:
-    made.take([MESH.evict(MESH._bare("guest", 1)).raw])
+    made.take([MESH.evict(MESH._bare("joiner", 1)).raw])
 
 
 def left(made: NodeLedger) -> None:
-    stay = MESH.joined("guest", MESH.invite("earlier"), FOUNDER, serial=2)
-    made.take([*stay.documents(), stay.leave(5).raw])
+    earlier = MESH.joined("joiner", MESH.invite("earlier"), FOUNDER, serial=2)
+    made.take([*earlier.documents(), earlier.leave(5).raw])
 
 
 def revoked(made: NodeLedger) -> None:
@@ -109,9 +115,9 @@ def revoked(made: NodeLedger) -> None:
     made.take([*user.documents(), MESH.evict(user).raw])
 
 
-def taken(made: NodeLedger) -> None:
-    """Another node has the guest's WireGuard key."""
-    keys = MESH._bare("guest", 1)
+def key_taken(made: NodeLedger) -> None:
+    """Another node has the joiner's WireGuard key."""
+    keys = MESH._bare("joiner", 1)
     thief = MESH.founder("thief")
     certificate = new_node(
         MESH.admin,
@@ -133,7 +139,7 @@ def taken(made: NodeLedger) -> None:
         (evicted, "evicted"),
         (left, "old-serial"),
         (revoked, "token-revoked"),
-        (taken, "key-taken"),
+        (key_taken, "key-taken"),
     ],
 )
 def test_a_request_is_refused_because_of_the_state_of_the_mesh(
@@ -141,7 +147,7 @@ def test_a_request_is_refused_because_of_the_state_of_the_mesh(
 ) -> None:
     made = ledger()
     prepare(made)
-    assert refusal(Guest(), made) == expected
+    assert refusal(Joiner(), made) == expected
 
 
 FOREIGN = MadeMesh("foreign")
@@ -150,48 +156,48 @@ SHORT = grant(expires=WALL)
 
 
 @pytest.mark.parametrize(
-    ("guest", "wall", "expected"),
+    ("joiner", "wall", "expected"),
     [
-        (Guest(), WALL + DAY + 1, "token-expired"),
-        (Guest(given=SHORT), WALL, "grant-expired"),
-        (Guest(given=BROAD), WALL, "too-broad"),
-        (Guest(given=grant(exit_allowed=True)), WALL, "too-broad"),
-        (Guest(given=grant(expires=WALL + 400 * DAY)), WALL, "too-broad"),
-        (Guest(invite=MESH.invite("for clients", given=grant(Role.CLIENT))), WALL, "too-broad"),
-        (Guest(invite=FOREIGN.invite("one")), WALL, "wrong-mesh"),
-        (Guest(invite=Invite(INVITE.document, secret("not the token's"))), WALL, "bad-signature"),
-        (Guest(host=CLIENT), WALL, "no-authority"),
-        (Guest(host=MESH.founder("unknown")), WALL, "not-a-member"),
+        (Joiner(), WALL + DAY + 1, "token-expired"),
+        (Joiner(given=SHORT), WALL, "grant-expired"),
+        (Joiner(given=BROAD), WALL, "too-broad"),
+        (Joiner(given=grant(exit_allowed=True)), WALL, "too-broad"),
+        (Joiner(given=grant(expires=WALL + 400 * DAY)), WALL, "too-broad"),
+        (Joiner(invite=MESH.invite("for clients", given=grant(Role.CLIENT))), WALL, "too-broad"),
+        (Joiner(invite=FOREIGN.invite("one")), WALL, "wrong-mesh"),
+        (Joiner(invite=Invite(INVITE.document, secret("not the token's"))), WALL, "bad-signature"),
+        (Joiner(peer=CLIENT), WALL, "no-authority"),
+        (Joiner(peer=MESH.founder("unknown")), WALL, "not-a-member"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_a_request_is_refused_because_of_its_own_documents(guest: Guest, wall: int, expected: str) -> None:
-    assert refusal(guest, wall=wall) == expected
+def test_a_request_is_refused_because_of_its_own_documents(joiner: Joiner, wall: int, expected: str) -> None:
+    assert refusal(joiner, wall=wall) == expected
 
 
 def test_the_last_second_of_a_token_still_counts() -> None:
     made = ledger()
-    assert made.admission(FOUNDER, WALL + DAY).countersign(*Guest().request())
+    assert made.admission(FOUNDER, WALL + DAY).countersign(*Joiner().request())
 
 
 def test_an_altered_token_lets_nobody_in() -> None:
     raw = INVITE.document.raw.replace(b'"uses":1,', b'"uses":9,')
     forged = replace(INVITE.document, raw=raw, hash=ledger().verifier.read(raw).document.hash)
-    guest = Guest(invite=Invite(forged, INVITE.seed))
-    assert refusal(guest) == "bad-signature"
+    joiner = Joiner(invite=Invite(forged, INVITE.seed))
+    assert refusal(joiner) == "bad-signature"
 
 
-def test_a_guest_has_to_hold_the_keys_that_it_names() -> None:
-    documents, proof, curve = Guest().request()
+def test_a_node_has_to_hold_the_keys_that_it_names() -> None:
+    documents, proof, curve = Joiner().request()
     admission = ledger().admission(FOUNDER)
     assert code(admission, documents, proof, bytes(32)) == "key-mismatch"
     assert code(admission, documents, bytes(32), curve) == "no-possession"
-    assert code(admission, documents, Guest(host=PEER).request()[1], curve) == "no-possession"
+    assert code(admission, documents, Joiner(peer=PEER).request()[1], curve) == "no-possession"
     assert code(admission, documents, b"", curve) == "no-possession"
 
 
 def test_a_request_without_its_parts_is_malformed() -> None:
-    documents, proof, curve = Guest().request()
+    documents, proof, curve = Joiner().request()
     admission = ledger().admission(FOUNDER)
     assert code(admission, documents[:2], proof, curve) == "malformed"
     assert code(admission, [], proof, curve) == "malformed"
@@ -202,52 +208,52 @@ def test_a_request_without_its_parts_is_malformed() -> None:
 
 def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
     made = ledger()
-    made.admission(FOUNDER).countersign(*Guest().request())
+    made.admission(FOUNDER).countersign(*Joiner().request())
     evicted(made)
-    assert refusal(Guest(), made) == "evicted"
+    assert refusal(Joiner(), made) == "evicted"
 
 
 def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
-    stays = [MESH.joined("guest", MESH.invite(f"stay {serial}"), FOUNDER, serial) for serial in (1, 4, 2)]
-    for order in permutations(MESH.lasting_evict(stay).raw for stay in stays):
+    memberships = [MESH.joined("joiner", MESH.invite(f"membership {serial}"), FOUNDER, serial) for serial in (1, 4, 2)]
+    for order in permutations(MESH.lasting_evict(earlier).raw for earlier in memberships):
         made = ledger()
         made.take([MESH.admin.raw, *order])
         with pytest.raises(MembershipEnded) as refused:
-            made.admission(FOUNDER).countersign(*Guest(serial=3).request())
+            made.admission(FOUNDER).countersign(*Joiner(serial=3).request())
         assert refused.value.remove.serial == 4
 
 
 def test_an_evicted_node_with_a_new_token_and_certificate_is_welcome() -> None:
     made = ledger()
     evicted(made)
-    guest = Guest(invite=MESH.invite("new"), serial=2)
-    assert made.admission(FOUNDER).countersign(*guest.request()).serial == 2
+    joiner = Joiner(invite=MESH.invite("new"), serial=2)
+    assert made.admission(FOUNDER).countersign(*joiner.request()).serial == 2
 
 
 def test_a_node_that_left_may_come_back_within_the_same_second() -> None:
     made = ledger()
     left(made)
-    assert made.admission(FOUNDER).countersign(*Guest(serial=2).request()).serial == 2
+    assert made.admission(FOUNDER).countersign(*Joiner(serial=2).request()).serial == 2
 
 
 def test_an_evicted_or_departed_peer_lets_nobody_in() -> None:
     for document in (MESH.evict(PEER), PEER.leave(5)):
         made = ledger()
         made.take([document.raw])
-        assert refusal(Guest(host=PEER), made) == "not-a-member"
+        assert refusal(Joiner(peer=PEER), made) == "not-a-member"
 
 
-def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_guest_says_a_word() -> None:
+def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_node_has_a_record() -> None:
     made = ledger()
-    made.admission(FOUNDER).countersign(*Guest("first").request())
-    assert Guest("first").keys.key not in made.members
-    assert refusal(Guest("second"), made) == "token-used"
+    made.admission(FOUNDER).countersign(*Joiner("first").request())
+    assert Joiner("first").keys.key not in made.members
+    assert refusal(Joiner("second"), made) == "token-used"
 
 
-def test_certificates_that_came_with_a_request_are_told_with_what_is_taken_in_next() -> None:
+def test_certificates_that_came_with_a_request_are_reported_with_the_next_documents() -> None:
     """Otherwise they would be missing on disk when another node that joined with the same invitation is read back."""
     made, late = ledger(), MESH.invite("late", deadline=WALL - 1)
-    assert refusal(Guest(invite=late), made) == "token-expired"
+    assert refusal(Joiner(invite=late), made) == "token-expired"
     assert made.take([]).certificates == [late.document.raw]
     assert made.take([]).certificates == []
 
@@ -255,21 +261,20 @@ def test_certificates_that_came_with_a_request_are_told_with_what_is_taken_in_ne
 def test_two_sides_of_a_partition_may_overdraw_and_then_nobody_is_in() -> None:
     sides = [ledger(), ledger()]
     joined: list[list[bytes]] = []
-    for made, label, host in zip(sides, ("first", "second"), (FOUNDER, PEER), strict=True):
-        guest = Guest(label, host=host)
-        standing = made.admission(host).countersign(*guest.request())
-        node = replace(guest.keys, credentials=(made.chain.certificate(standing.credential).document,))  # type: ignore[union-attr]
-        joined.append([*made.chain.ancestry([standing.credential]), node.record(1).raw])
+    for made, label, peer in zip(sides, ("first", "second"), (FOUNDER, PEER), strict=True):
+        joiner = Joiner(label, peer=peer)
+        certified = made.admission(peer).countersign(*joiner.request())
+        joined.append(first_documents(joiner, certified, made))
         made.take(joined[-1])
-        assert node.key in made.members
+        assert joiner.keys.key in made.members
     for made, documents in zip(sides, joined[::-1], strict=True):
         made.take(documents)
-        assert set(made.roster.quarantined) == {Guest(label).keys.key for label in ("first", "second")}
+        assert set(made.roster.quarantined) == {Joiner(label).keys.key for label in ("first", "second")}
     assert sides[0].replica == sides[1].replica
 
 
 def test_the_secret_of_small_order_proves_nothing() -> None:
-    keys = Guest().keys
+    keys = Joiner().keys
     for small in (bytes(32), bytes([1]) + bytes(31)):
         with pytest.raises(RemoteError):
             possession(keys.wireguard, small, b"message")
@@ -278,11 +283,11 @@ def test_the_secret_of_small_order_proves_nothing() -> None:
     )
 
 
-def test_a_proof_of_other_keys_is_refused_although_the_guest_holds_its_own() -> None:
-    guest, keys = Guest(), Guest().keys
+def test_a_proof_of_other_keys_is_refused_although_the_node_holds_its_own() -> None:
+    joiner, keys = Joiner(), Joiner().keys
     public = keys.wireguard_key, x25519_public(keys.curve)
     certificate = new_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
-    (admin, invite, _), _, curve = guest.request()
+    (admin, invite, _), _, curve = joiner.request()
     proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
     assert code(ledger().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
 
@@ -291,7 +296,7 @@ def test_a_token_of_a_removed_admin_lets_nobody_in() -> None:
     made, root = ledger(), root_certificate(MESH.root)
     about = VERIFIER.read(MESH.admin.raw)
     assert isinstance(about, AdminCertificate)
-    stays = [FOUNDER.credential[:8], *(node.invite.document.hash[:8] for node in (PEER, CLIENT) if node.invite)]
-    made.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, stays).raw])
+    still_valid = [FOUNDER.credential[:8], *(node.invite.document.hash[:8] for node in (PEER, CLIENT) if node.invite)]
+    made.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, still_valid).raw])
     assert set(made.members) == {FOUNDER.key, PEER.key, CLIENT.key}
-    assert code(made.admission(FOUNDER), *Guest().request()) == "token-revoked"
+    assert code(made.admission(FOUNDER), *Joiner().request()) == "token-revoked"

@@ -15,7 +15,7 @@ from smeg.documents.annexes import MAX_AHEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
-from smeg.membership.intake import ANNEX_BYTES_RATE, ANNEXES_BURST
+from smeg.membership.ledger import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
 from tests.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
@@ -115,12 +115,13 @@ def test_of_each_label_the_newest_counts_if_it_is_above_the_floor_and_among_the_
 
 @QUICK
 @given(SUBSETS, SUBSETS)
-def test_a_fork_changes_on_its_own(base: list[int], later: list[int]) -> None:
-    origin = replica(base)
-    fork = fill(origin.fork(), (everything()[index] for index in later))
+def test_a_copy_changes_on_its_own(base: list[int], later: list[int]) -> None:
+    origin, copy = replica(base), Replica()
+    copy.copy_from(origin)
+    fill(copy, (everything()[index] for index in later))
     assert origin == replica(base)
-    assert fork == replica([*base, *later])
-    assert fork.digest.of() == replica([*base, *later]).digest.of()
+    assert copy == replica([*base, *later])
+    assert copy.digest.of() == replica([*base, *later]).digest.of()
 
 
 @QUICK
@@ -170,7 +171,7 @@ def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> di
     digest = made.replica.digest.of()
     made.ledger.take(documents, WALL, now)
     assert made.replica.digest.of() == digest
-    return dict(made.intake.refused)
+    return dict(made.ledger.refused)
 
 
 def test_an_annex_counts_and_tells_what_it_replaces() -> None:
@@ -236,7 +237,7 @@ def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_au
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]
     for raw in flood:
         made.ledger.take([raw], WALL, 1.0)
-    assert made.intake.refused == {"author-rate": len(flood) - int(ANNEXES_BURST)}
+    assert made.ledger.refused == {"author-rate": len(flood) - int(ANNEXES_BURST)}
     assert made.ledger.take([FOUNDER.annex("x", 2).raw, AUTHOR.record(2).raw], WALL, 1.0).annexes
     assert made.members[AUTHOR.key].record.counter == 2
     made.ledger.take([flood[-1]], WALL, 2.0)
@@ -247,10 +248,10 @@ def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
     made = ledger()
     flood = [AUTHOR.annex("x", counter, bytes(5500)).raw for counter in range(2, 40)]
     made.ledger.take([flood[0]], WALL, 1.0)
-    made.intake._annex_bytes = Allowances(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
+    made.ledger._annex_byte_rates = Allowances(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
     for raw in flood[1:]:
         made.ledger.take([raw], WALL, 1.0)
-    assert made.intake.refused == {"author-rate": len(flood) - 5}
+    assert made.ledger.refused == {"author-rate": len(flood) - 5}
     made.ledger.take([flood[-1]], WALL, 2.0)
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 

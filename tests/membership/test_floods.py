@@ -10,7 +10,7 @@ import pytest
 
 from smeg.documents.verifier import Verifier
 from smeg.membership.chain import USES_SLACK
-from smeg.membership.intake import RECORDS_BURST
+from smeg.membership.ledger import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from tests.builders import WALL, MadeMesh, Node, NodeLedger
 
@@ -92,9 +92,11 @@ def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_n
     for counter in range(2, 60):
         raw = victim.record(counter).raw
         forged = raw[:40] + bytes([raw[40] ^ 1]) + raw[41:]
-        assert ledger.intake.take([forged], 0.0).changed == {}
-    assert ledger.intake.take([victim.record(60).raw], 0.0).changed, "forgeries in its name do not count"
-    taken = [counter for counter in range(2, 100) if ledger.intake.take([FOUNDER.record(counter).raw], 0.0).changed]
+        assert ledger.ledger.take([forged], WALL, 0.0).changed == {}
+    assert ledger.ledger.take([victim.record(60).raw], WALL, 0.0).changed, "forgeries in its name do not count"
+    taken = [
+        counter for counter in range(2, 100) if ledger.ledger.take([FOUNDER.record(counter).raw], WALL, 0.0).changed
+    ]
     assert len(taken) == RECORDS_BURST
-    assert ledger.intake.take([victim.record(61).raw], 0.0).changed, "others are not slowed down"
-    assert ledger.intake.take([FOUNDER.record(100).raw], 1.0).changed, "it may go on later"
+    assert ledger.ledger.take([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
+    assert ledger.ledger.take([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"

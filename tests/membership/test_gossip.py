@@ -128,14 +128,14 @@ def test_one_repair_in_four_is_with_somebody_who_is_thought_dead() -> None:
 
 
 def test_a_dead_member_is_tried_by_a_few_and_not_by_a_quarter_of_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(repair_rounds, "PRUNED_TRIED", 1)
+    monkeypatch.setattr(repair_rounds, "TRIES_PER_OFFLINE_PEER", 1)
     tried = targets(400, OTHERS[0]).count(OTHERS[0].key)
     assert 20 < tried < 55, "by each of eleven in one of eleven intervals"
 
 
 def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
     """Whether a member that has lost everything, and is thought dead, knows all members again after five minutes."""
-    monkeypatch.setattr(repair_rounds, "PRUNED_SHARE", share)
+    monkeypatch.setattr(repair_rounds, "OFFLINE_SHARE", share)
     nodes = (lost, *living) = (OWN, TALKER, *OTHERS[:3])
     gossip = Gossip({node: core(own=node, known=[lost] if node is lost else nodes, interval=10.0) for node in nodes})
     gossip.think_dead(lost, *living)
@@ -146,7 +146,7 @@ def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
 def is_repaired_beside_the_dead(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
     """One of five members is dead for good, and another one has missed a record. Returns whether it has the record
     after five minutes."""
-    monkeypatch.setattr(repair_rounds, "PRUNED_SHARE", share)
+    monkeypatch.setattr(repair_rounds, "OFFLINE_SHARE", share)
     nodes = (dead, missed, writer, *others) = (OWN, TALKER, *OTHERS[:3])
     gossip = Gossip({node: core(own=node, known=nodes, interval=10.0) for node in nodes})
     gossip.think_dead(dead, missed, writer, *others)

@@ -28,21 +28,21 @@ def ledger() -> NodeLedger:
 
 def refused(made: NodeLedger, *documents: bytes) -> dict[str, int]:
     """The number of refusals of these documents, by code. Checks that nothing else has changed."""
-    before, counted = made.everything(), made.intake.refused.copy()
+    before, counted = made.everything(), made.ledger.refused.copy()
     taken = made.take(documents)
     assert not taken.changed
     assert not taken.certificates
     assert made.everything() == before
-    return dict(made.intake.refused - counted)
+    return dict(made.ledger.refused - counted)
 
 
 def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
     made = NodeLedger(MESH.id)
     taken = made.take(GUEST.documents())
-    assert set(taken.changed) == taken.first_seen == {GUEST.key}
+    assert set(taken.changed) == taken.newly_certified == {GUEST.key}
     assert taken.certificates == GUEST.certificates
     again = made.take(GUEST.documents())
-    assert [again.changed, again.certificates, again.first_seen, again.obsolete] == [{}, [], set(), []]
+    assert [again.changed, again.certificates, again.newly_certified, again.obsolete] == [{}, [], set(), []]
 
 
 def test_a_newer_record_makes_the_older_obsolete_and_a_replayed_one_nothing() -> None:
@@ -128,7 +128,7 @@ def test_one_bad_document_does_not_spoil_the_rest_of_its_message() -> None:
     made = NodeLedger(MESH.id)
     made.take([b"", b"x" * 100, *FOUNDER.certificates, bytes(64) + b"{}", FOUNDER.record().raw])
     assert set(made.members) == {FOUNDER.key}
-    assert made.intake.refused == {"malformed": 2, "unknown-kind": 1}
+    assert made.ledger.refused == {"malformed": 2, "unknown-kind": 1}
 
 
 def test_node_certificates_without_countersignature_are_neither_kept_nor_stored() -> None:

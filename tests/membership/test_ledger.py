@@ -9,8 +9,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.membership.intake import MAX_AUTHORS
-from smeg.membership.ledger import Ledger
+from smeg.membership.ledger import MAX_AUTHORS, Ledger
 from smeg.membership.roster import Roster
 from smeg.wire import MAX_PAYLOAD, unpack
 from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
@@ -35,10 +34,9 @@ def same(one: NodeLedger, other: NodeLedger) -> None:
     assert one.replica.digest.of() == other.replica.digest.of()
     assert one.everything() == other.everything()
     assert list(one.members.items()) == list(other.members.items())
+    assert one.roster.expired == other.roster.expired
     assert list(one.roster.quarantined.items()) == list(other.roster.quarantined.items())
-    assert one.roster.next_expiry == other.roster.next_expiry
     for node in one.replica:
-        assert one.roster.get(node) == one.members.get(node)
         assert one.roster.verdict(node, WALL) == other.roster.verdict(node, WALL)
     for key in universe().by_credential():
         assert one.chain.certified(key) == other.chain.certified(key)
@@ -141,38 +139,38 @@ def test_the_members_of_a_ledger_are_one_table_until_they_change() -> None:
     assert list(before) == list(fork.members) == [FOUNDER.key]
 
 
-def test_how_much_an_author_sent_is_remembered_for_some_and_not_for_long() -> None:
+def test_the_rate_of_an_author_is_forgotten_when_it_has_been_quiet() -> None:
     invite = MESH.invite("authors", uses=40)
     authors = [MESH.joined(f"author {index}", invite, FOUNDER) for index in range(40)]
     made = NodeLedger(MESH.id)
     for author in authors:
-        made.intake.take(author.documents(), 0.0)
-    paces = made.intake._record_rates
-    assert len(paces) == 0, "what is new is not too fast"
-    made.intake.take([author.record(2).raw for author in authors], 0.0)
-    assert len(paces) == 40 <= MAX_AUTHORS
-    made.intake.take([FOUNDER.record(1).raw, authors[0].record(3).raw], 10.0)
-    made.intake.take([FOUNDER.record(2).raw], 20.0)
-    assert len(paces) == 1, "that of who came last"
+        made.ledger.take(author.documents(), WALL, 0.0)
+    rates = made.ledger._record_rates
+    assert len(rates) == 0, "the first record of a node is not limited"
+    made.ledger.take([author.record(2).raw for author in authors], WALL, 0.0)
+    assert len(rates) == 40 <= MAX_AUTHORS
+    made.ledger.take([FOUNDER.record(1).raw, authors[0].record(3).raw], WALL, 10.0)
+    made.ledger.take([FOUNDER.record(2).raw], WALL, 20.0)
+    assert len(rates) == 1, "only that of the last author"
 
 
-def test_certificates_that_were_renewed_are_forgotten_unless_somebody_rests_on_them() -> None:
+def test_certificates_that_were_renewed_are_forgotten_unless_they_are_ancestors_of_others() -> None:
     node = MESH.joined("node", MESH.invite("node"), FOUNDER)
-    guest = MESH.joined("guest", MESH.invite("guest"), node)
+    admitted = MESH.joined("admitted", MESH.invite("admitted"), node)
     made = NodeLedger(MESH.id)
-    made.take([*FOUNDER.documents(), *node.documents(), *guest.documents()])
-    known = len(made.chain)
+    made.take([*FOUNDER.documents(), *node.documents(), *admitted.documents()])
+    known = len(made.chain.documents())
     for year in range(9):
         renewed = MESH.renewed(node, expires=WALL + (year + 400) * DAY, at=WALL + year)
         made.take(renewed.documents(counter=year + 2))
-        assert len(made.chain) == known + 1, "the guest still rests on the first one"
-    taken = made.take(MESH.renewed(guest).documents(counter=2))
-    assert made.chain.certified(node.credential) is made.chain.certified(guest.credential) is None
-    assert {node.credential, guest.credential} <= set(taken.obsolete)
-    assert set(made.members) == {FOUNDER.key, node.key, guest.key}
+        assert len(made.chain.documents()) == known + 1, "the first one has countersigned another node"
+    taken = made.take(MESH.renewed(admitted).documents(counter=2))
+    assert made.chain.certified(node.credential) is made.chain.certified(admitted.credential) is None
+    assert {node.credential, admitted.credential} <= set(taken.obsolete)
+    assert set(made.members) == {FOUNDER.key, node.key, admitted.key}
 
 
-def test_a_use_of_a_token_is_not_given_back_to_who_comes_again_by_another() -> None:
+def test_a_use_of_a_token_is_not_given_back_when_the_node_joins_again_with_another() -> None:
     first, second = MESH.invite("first"), MESH.invite("second")
     made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(), *MESH.joined("node", first, FOUNDER).documents()])

@@ -10,8 +10,9 @@ import pytest
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import seal_annex
-from smeg.documents.keys import x25519_public
+from smeg.documents.keys import possession, x25519_public
 from smeg.documents.records import OwnRecord, read_record
+from smeg.documents.signing import Document
 from smeg.membership import core as membership
 from smeg.membership.core import ALARM_LASTS, Membership
 from smeg.membership.introductions import presentation
@@ -73,7 +74,7 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
 
 @pytest.mark.parametrize("at_once", [1, 7, 512])
 def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(membership, "READ_AT_ONCE", at_once)
+    monkeypatch.setattr(membership, "LOAD_BATCH", at_once)
     whole = core(reverse=False)
     assert core(reverse=True).ledger.replica == whole.ledger.replica
     assert len(whole.ledger.roster.members) == 12
@@ -94,6 +95,39 @@ def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPa
     assert drawn(TALKER, 500.0) > 0, "and so is who asked too much, later"
 
 
+def learned(made: Membership, *documents: Document) -> list[m.Learned]:
+    out = made.handle(received(TALKER, pack(Word.DOCUMENTS, [document.raw for document in documents])), 1.0)
+    return [message for message in out if isinstance(message, m.Learned)]
+
+
+def test_a_document_that_its_own_message_replaces_is_not_saved() -> None:
+    first, second = OTHERS[0].leave(2), OTHERS[0].leave(3)
+    assert learned(core(), first, second) == [m.Learned(MESH.id, (second.raw,), (first.hash,))]
+
+
+def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> None:
+    """Otherwise a restart would give the use of the token away a second time."""
+    made, invite = core(), MESH.invite("one")
+    made.handle(m.Countersign(MESH.id, OWN.credential), 1.0)
+    joiner = MESH.joined("joiner", invite, OWN)
+    certificate = joiner.credentials[-2].raw
+    proof = possession(joiner.wireguard, x25519_public(OWN.curve), certificate)
+    request = pack(Word.ASK, [invite.document.raw, certificate, proof])
+    made.handle(m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(joiner.curve), request), 1.0)
+    assert settled(made, m.Learned) == [m.Learned(MESH.id, tuple(joiner.certificates[-3:]))]
+
+
+def test_an_own_document_goes_to_the_neighbour_whose_news_it_is_sent_with() -> None:
+    made = core(known=(OWN, TALKER))
+    spread(made, TALKER, TALKER.record(2))
+    spread(made, TALKER, TALKER.record(3))
+    own = OWN.record(2)
+    made.handle(m.Publish(MESH.id, (own.raw,)), 1.0)
+    (pushed,) = settled(made, m.Spread)
+    assert pushed.to == (TALKER.key,)
+    assert own.raw in unpack(pushed.payload)[1]
+
+
 # Annexes.
 
 
@@ -101,16 +135,14 @@ def settled(made: Membership, kind: type[A]) -> list[A]:
     return [message for message in made.settle(2.0) if isinstance(message, kind)]
 
 
-def test_an_annex_is_pushed_on_at_once_kept_and_told() -> None:
+def test_an_annex_is_pushed_on_at_once_and_announced() -> None:
     made = core()
     annex = TALKER.annex("offer", 2)
     (pushed,) = spread(made, TALKER, annex)
     assert TALKER.key not in pushed.to
     assert unpack(pushed.payload) == (Word.DOCUMENTS, [annex.raw])
     out = list(made.settle(1.0))
-    (learned,) = [message for message in out if isinstance(message, m.Learned)]
     (changed,) = [message for message in out if isinstance(message, m.AnnexesChanged)]
-    assert learned.documents == (annex.raw,)
     assert {label: said.raw for label, said in changed.annexes[TALKER.key].items()} == {"offer": annex.raw}
     assert [message for message in out if isinstance(message, m.RootChanged)]
     assert not [message for message in out if isinstance(message, m.MembersChanged)]
@@ -148,17 +180,13 @@ def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
     assert second.annexes[OTHERS[0].key] is first.annexes[OTHERS[0].key]
 
 
-def test_replaced_and_voided_annexes_are_deleted_from_the_disk() -> None:
+def test_new_annexes_are_saved_and_replaced_or_voided_ones_are_deleted() -> None:
     made = core()
     first, second, third = TALKER.annex("a", 2), TALKER.annex("a", 3), TALKER.annex("b", 4)
-    spread(made, TALKER, first, third)
-    made.settle(1.0)
-    spread(made, TALKER, second)
-    (learned,) = settled(made, m.Learned)
-    assert (learned.documents, learned.obsolete) == ((second.raw,), (first.hash,))
-    spread(made, TALKER, TALKER.record(5, OwnRecord("talker", floor=5)))
-    (learned,) = settled(made, m.Learned)
-    assert {second.hash, third.hash} < set(learned.obsolete)
+    assert learned(made, first, third) == [m.Learned(MESH.id, (first.raw, third.raw))]
+    assert learned(made, second) == [m.Learned(MESH.id, (second.raw,), (first.hash,))]
+    (last,) = learned(made, TALKER.record(5, OwnRecord("talker", floor=5)))
+    assert {second.hash, third.hash} < set(last.obsolete)
 
 
 def test_annexes_that_were_on_disk_are_told_at_the_start() -> None:
@@ -187,9 +215,9 @@ def test_a_mesh_in_which_nobody_says_anything_is_told_of_no_annexes() -> None:
 def test_an_annex_that_is_refused_is_counted_and_told_to_nobody() -> None:
     made = core()
     forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"said", OTHERS[0].identity)
-    assert spread(made, OTHERS[0], forged) == []
-    assert settled(made, m.Learned) == []
-    assert made.ledger.intake.refused == {"bad-signature": 1}
+    assert made.handle(received(TALKER, pack(Word.DOCUMENTS, [forged.raw])), 1.0) == []
+    assert settled(made, m.AnnexesChanged) == []
+    assert made.ledger.refused == {"bad-signature": 1}
 
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:

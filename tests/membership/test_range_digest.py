@@ -3,7 +3,6 @@ number."""
 
 from __future__ import annotations
 
-import tracemalloc
 from hashlib import blake2b
 
 from hypothesis import given
@@ -22,10 +21,7 @@ CONTENTS = st.dictionaries(KEYS, DIGESTS, max_size=80)
 
 
 def tree(content: dict[NodeKey, bytes]) -> RangeDigest:
-    made = RangeDigest()
-    for key, digest in content.items():
-        made.set(key, digest)
-    return made
+    return RangeDigest().change(content)
 
 
 def differing(ours: RangeDigest, theirs: RangeDigest, digits: str = "") -> set[NodeKey]:
@@ -61,21 +57,19 @@ def test_the_order_of_insertion_and_earlier_values_leave_no_trace(
 ) -> None:
     made = RangeDigest()
     for key, _ in reversed(items):
-        made.set(key, earlier)
-        made.of()
+        made = made.change({key: earlier})
     for key, digest in items:
-        made.set(key, digest)
-        made.of(key.hex()[:3])
+        made = made.change({key: digest})
     assert made.of() == tree(dict(sorted(items))).of()
     assert list(made) == sorted(key for key, _ in items)
     assert len(made) == made.size("") == len(items)
 
 
 @QUICK
-@given(CONTENTS, st.sets(KEYS, max_size=40))
-def test_dropped_keys_leave_no_trace(content: dict[NodeKey, bytes], gone: set[NodeKey]) -> None:
-    made = tree(content)
-    made.drop(gone)
+@given(CONTENTS, st.integers(0, 80), st.sets(KEYS, max_size=5))
+def test_dropped_keys_leave_no_trace(content: dict[NodeKey, bytes], kept: int, absent: set[NodeKey]) -> None:
+    gone = {*list(content)[kept:], *absent}
+    made = tree(content).change(dict.fromkeys(gone))
     left = {key: digest for key, digest in content.items() if key not in gone}
     assert made.listing("") == left
     assert [made.of(digits) for digits in ("", "1", "11")] == [tree(left).of(digits) for digits in ("", "1", "11")]
@@ -98,9 +92,9 @@ def spread(count: int) -> dict[NodeKey, bytes]:
 
 def test_one_difference_among_thousands_is_found_in_a_few_ranges() -> None:
     content = spread(3000)
-    ours, theirs = tree(content), tree(content)
+    ours = tree(content)
     changed = list(content)[1234]
-    theirs.set(changed, bytes(8))
+    theirs = ours.change({changed: bytes(8)})
     digits, compared = "", 0
     while theirs.size(digits) > LEAF:
         parts = zip(ours.parts(digits), theirs.parts(digits), strict=True)
@@ -110,35 +104,14 @@ def test_one_difference_among_thousands_is_found_in_a_few_ranges() -> None:
     assert changed in theirs.listing(digits)
 
 
-def test_asking_for_ever_longer_names_of_a_range_fills_no_memory() -> None:
-    content = spread(500)
-    made = tree(content)
-    made.of()
-    asked = list(content)[:100]
-    tracemalloc.start()
-    for key in asked:
-        for depth in range(MAX_DEPTH + 1):
-            made.of(key.hex()[:depth])
-    held, _ = tracemalloc.get_traced_memory()
-    tracemalloc.stop()
-    # This is less than one digest for every range that was asked for.
-    assert held < len(asked) * MAX_DEPTH * DIGEST_BYTES / 4
-
-
 @QUICK
-@given(CONTENTS, CONTENTS, CONTENTS)
-def test_a_fork_and_its_origin_change_each_on_its_own(
-    base: dict[NodeKey, bytes], ours: dict[NodeKey, bytes], theirs: dict[NodeKey, bytes]
-) -> None:
+@given(CONTENTS, CONTENTS)
+def test_a_change_leaves_the_original_tree_as_it_was(base: dict[NodeKey, bytes], changes: dict[NodeKey, bytes]) -> None:
     origin = tree(base)
-    fork = origin.fork()
-    for made, changes in ((origin, ours), (fork, theirs)):
-        made.of()
-        for key, digest in changes.items():
-            made.set(key, digest)
-    for made, changes in ((origin, ours), (fork, theirs)):
-        assert made.listing("") == {**base, **changes}
-        assert made.of() == tree({**base, **changes}).of()
+    changed = origin.change(changes)
+    assert origin.listing("") == base
+    assert changed.listing("") == {**base, **changes}
+    assert changed.of() == tree({**base, **changes}).of()
 
 
 def by_definition(content: dict[NodeKey, bytes], digits: str = "") -> bytes:

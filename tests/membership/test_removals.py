@@ -123,7 +123,7 @@ def test_gone_members_are_reported_as_left_or_evicted() -> None:
     ledger = ledger_with(FOUNDER, leaver, evicted)
     before = ledger.members
     ledger.take([leaver.leave(5).raw, MESH.evict(evicted).raw])
-    assert dict(ledger.roster.gone(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
+    assert dict(ledger.roster.departures(before, WALL)) == {leaver.key: "leave", evicted.key: "evict"}
 
 
 def test_the_nodes_that_an_evicted_founder_admitted_are_orphaned_though_no_invite_ends() -> None:
@@ -146,10 +146,10 @@ def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     ledger = ledger_with(FOUNDER, host, fellow, admitted, below, by_deputy)
     ledger.take([root.raw, *said])
     assert set(ledger.members) == {FOUNDER.key}
-    assert ledger.roster.documents_against(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
+    assert ledger.roster.proof_of_removal(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
     for node, why in (host, said[0]), (fellow, said[0]), (admitted, said[0]), (below, said[0]), (by_deputy, said[1]):
-        assert ledger.roster.documents_against(node.key, x25519_public(FOUNDER.curve)) == []
-        assert [remove.raw for remove in ledger.roster.documents_against(node.key, x25519_public(node.curve))] == [why]
+        assert ledger.roster.proof_of_removal(node.key, x25519_public(FOUNDER.curve)) == []
+        assert [remove.raw for remove in ledger.roster.proof_of_removal(node.key, x25519_public(node.curve))] == [why]
         own = ledger_with(node)
         own.take([root.raw, why])
         assert node.key not in own.members

@@ -15,7 +15,7 @@ from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
 from tests.builders import QUICK, VERIFIER, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
-from tests.membership.replicas import merged, replica_of
+from tests.membership.replicas import fill, merged, replica_of
 from tests.membership.universe import universe
 
 MESH = MadeMesh("replica")
@@ -102,7 +102,7 @@ def test_of_two_records_with_one_counter_the_lower_hash_wins_and_it_is_said(turn
     made = Replica()
     first, second = (high, low) if turned else (low, high)
     assert made.add(first) is Outcome.NEWER
-    assert made.add(second) is (Outcome.CONFLICT_TAKEN if turned else Outcome.CONFLICT_REFUSED)
+    assert made.add(second) is (Outcome.CONFLICT_WON if turned else Outcome.CONFLICT_LOST)
     assert made.records[NODE.key] is low
     assert made.add(low) is Outcome.KNOWN
 
@@ -132,10 +132,12 @@ def turn(request: pytest.FixtureRequest) -> bool:
     return bool(request.param)
 
 
-def present_after(made: Sequence[Record | Remove], turned: bool, *stays: Node) -> bool:
-    built, ledger = replica_of(reversed(made) if turned else made), NodeLedger(MESH.id)
-    ledger.take(raw for stay in stays for raw in stay.certificates)
-    return not built.has_ended(ledger.chain.credentials[built.records[NODE.key].credential])
+def present_after(statements: Sequence[Record | Remove], turned: bool, *memberships: Node) -> bool:
+    ledger = NodeLedger(MESH.id)
+    ledger.take(raw for node in memberships for raw in node.certificates)
+    fill(ledger.replica, reversed(statements) if turned else statements)
+    assert ledger.roster.certified(NODE.key) is not None
+    return not ledger.roster.is_removed(NODE.key)
 
 
 def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(turn: bool) -> None:
@@ -163,7 +165,7 @@ def test_nothing_that_an_evicted_node_signs_displaces_the_evict(turn: bool) -> N
     evict, leave = remove_of(MESH.evict(NODE)), remove_of(NODE.leave(2, serial=2**53 - 1))
     made = Replica()
     for remove in (leave, evict) if turn else (evict, leave):
-        made.remove(remove)
+        made.add_remove(remove)
     assert dict(made.admin_documents) == {NODE.key: evict}
     assert dict(made.leaves) == {NODE.key: leave}
 

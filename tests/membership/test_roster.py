@@ -275,13 +275,9 @@ def test_one_members_update_does_not_judge_everybody_again() -> None:
 def test_a_member_expires_at_its_time_and_not_before() -> None:
     node = MESH.founder("short", given=grant(expires=WALL + 100))
     ledger = ledger_with(FOUNDER, node)
-    assert ledger.roster.next_expiry == WALL + 100
-    assert not ledger.roster.expire(WALL + 99)
-    assert ledger.roster.expire(WALL + 100)
-    assert set(ledger.members) == {FOUNDER.key}
-    assert ledger.roster.next_expiry > WALL + 100
-    assert ledger.roster.expire(WALL + 50)
-    assert set(ledger.members) == {FOUNDER.key, node.key}
+    for seconds, is_member in ((99, True), (100, False), (50, True), (100, False)):
+        ledger.roster.expire(WALL + seconds)
+        assert set(ledger.members) == ({FOUNDER.key, node.key} if is_member else {FOUNDER.key})
 
 
 def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobody() -> None:

@@ -73,7 +73,7 @@ def test_a_stranger_cannot_sign_a_setting():
     forged = seal_setting(MESH.id, "rules", 1, b"", FIRST.admin, stranger.admin_seed, WALL)
     ledger.take([FIRST.admin.raw, *(each.raw for each in forged)])
     assert value(ledger) is None
-    assert ledger.intake.refused.total() == 1
+    assert ledger.ledger.refused.total() == 1
 
 
 def test_a_setting_is_no_eviction():
