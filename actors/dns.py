@@ -1,4 +1,11 @@
-"""The actor that answers DNS queries for the names of members. It waits for no other actor, and none waits for it."""
+"""The actor that answers DNS queries for the names of members.
+
+1. Names, aliases and services arrive with the members' records, in `MembersChanged`. The `Zone` indexes them.
+2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
+3. The `Responder` decodes a query, looks the name up with `Zone.find`, and encodes the answer.
+4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
+   other programs of this host find the names.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +24,7 @@ from smeg.edges.system.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import SHORT, Zone, reverse_zone
+from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
 """seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
@@ -24,9 +32,10 @@ REPORT_INTERVAL = 10.0
 """seconds between two reports of how many queries there were."""
 EXPIRY_INTERVAL = 30.0
 """seconds between two checks whether a static client has expired."""
-SHORT_NAMES_INTERVAL, SHORT_NAMES_DELAY = 5.0, 0.5
-"""seconds between two checks of which short names have another meaning on this host, and from a change of the zone
-until the next check."""
+SHORT_NAMES_INTERVAL = 5.0
+"""seconds between two checks of which short names have another meaning on this host."""
+SHORT_NAMES_DELAY = 0.5
+"""seconds from a change of the zone until such a check."""
 
 
 class DnsActor(Actor):
@@ -60,54 +69,42 @@ class DnsActor(Actor):
         self._reported_at = 0.0
 
     def begin(self, now: float) -> Iterable[Message]:
-        self._open(now)
-        return self._report(now)
+        self._listen(now)
+        return []
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._zone.update(message)
         match message:
             case m.Readable():
                 for server in self._servers.values():
                     server.serve(self._responder.answer, self._zone.serves, now)
-            case m.Tick():
-                for server in self._servers.values():
-                    server.tick(now)
-                if self._retry_at is not None and now >= self._retry_at:
-                    self._open(now)
-                if self._expiry_at is not None and now >= self._expiry_at:
-                    self._expiry_at = None
-                    self._zone.remove_expired()
             case m.MeshStarted(mesh):
                 if self._retry_at is not None:
                     # One of the addresses may belong to this mesh.
                     self._retry_at = now
                 if self._resolved is not None:
-                    self._zone.update(message)
-                    short = f".{SHORT}.{'.'.join(self._zone.apex)}"
-                    self._resolved.add(mesh, message.interface, (*self._zones(mesh), short))
+                    search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
+                    self._resolved.add(mesh, message.interface, (*self._zones(mesh), search_domain))
+            case m.MeshStopped(mesh) if self._resolved is not None:
+                self._resolved.remove(mesh)
             case m.Resolved():
+                # The host's resolver has answered for a short name.
                 self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
-            case m.MeshStopped(mesh):
-                if self._resolved is not None:
-                    self._resolved.remove(mesh)
-        self._zone.update(message)
         return []
 
-    def settle(self, now: float) -> Iterable[Message]:
-        self._register(now)
-        if self._resolved is not None and self._resolved.is_registered:
-            self._update_short_names(now)
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if schedule.is_due(self._retry_at):
+            self._listen(schedule.now)
+        for server in self._servers.values():
+            server.act(schedule)
+        if self._resolved is not None and self._servers:
+            self._register(self._resolved, schedule)
         if self._expiry_at is None and self._zone.has_static_clients():
-            self._expiry_at = now + EXPIRY_INTERVAL
-        return self._report(now)
-
-    def next_deadline(self) -> float | None:
-        deadlines = [server.next_deadline() for server in self._servers.values()]
-        resolved = self._resolved if self._servers else None
-        register_at = resolved.next_deadline(self.runtime.now()) if resolved is not None else None
-        short = self._short_names_at if resolved is not None and resolved.is_registered else None
-        report_at = self._reported_at + REPORT_INTERVAL if self._has_new_queries() else None
-        others = (self._retry_at, self._expiry_at, register_at, short, report_at, *deadlines)
-        return min((each for each in others if each is not None), default=None)
+            self._expiry_at = schedule.now + EXPIRY_INTERVAL
+        if schedule.is_due(self._expiry_at):
+            self._expiry_at = None
+            self._zone.remove_expired()
+        return self._report(schedule)
 
     def close(self) -> None:
         self.address.watch(())
@@ -116,7 +113,7 @@ class DnsActor(Actor):
         if self._resolved is not None:
             self._resolved.close()
 
-    def _open(self, now: float) -> None:
+    def _listen(self, now: float) -> None:
         """Listen at all addresses where this actor does not listen yet."""
         self._retry_at = None
         for address in self._addresses:
@@ -125,47 +122,49 @@ class DnsActor(Actor):
             try:
                 self._servers[address] = DnsServer(address, self._port)
                 self._unusable.pop(address, None)
-                self.runtime.log("info", "names are served", at=str(self._servers[address]))
+                self.runtime.log("info", "names are served", at=self._servers[address].endpoint)
             except LocalError as error:
                 self._retry_at = now + RETRY_INTERVAL
                 self._unusable[address] = error.problem
         self.address.watch(tuple(server.descriptor for server in self._servers.values()))
 
-    def _register(self, now: float) -> None:
-        """Tell systemd-resolved the address of this server, if it does not know it."""
-        if self._resolved is not None and self._servers:
-            failed = self._resolved.poll_registration(str(next(iter(self._servers.values()))), now)
-            if failed is not None:
-                self.runtime.log("warning", "could not register with systemd-resolved", problem=str(failed))
+    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> None:
+        """Keep this server registered with systemd-resolved, which then also completes short names."""
+        first_server = next(iter(self._servers.values()))
+        problem = resolved.register(first_server.endpoint, schedule)
+        if problem is not None:
+            self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
+        if resolved.is_registered:
+            self._update_short_names(schedule)
 
     def _zones(self, mesh: str) -> tuple[str, ...]:
         """The zones of a mesh for which resolvers have to ask this server."""
         return (*self._zone.mesh_zones(mesh), ".".join(reverse_zone(overlay_prefix(mesh))))
 
-    def _update_short_names(self, now: float) -> None:
+    def _update_short_names(self, schedule: Schedule) -> None:
         """Allow as short names the labels that have no other meaning on this host."""
+        now = schedule.now
         if self._zone.version != self._short_names_version:
             self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
-        if now >= self._short_names_at:
+        if schedule.is_due(self._short_names_at):
             self._short_names_at = now + SHORT_NAMES_INTERVAL
             labels = frozenset(label for label, _, _ in self._zone.host_entries())
-            self._zone.set_short_names(labels - self._short_names.taken_names(labels, self._zone.meshes().keys(), now))
+            taken = self._short_names.taken_names(labels, self._zone.zones_by_network().keys(), now)
+            self._zone.set_short_names(labels - taken)
             self._short_names_version = self._zone.version
 
-    def _has_new_queries(self) -> bool:
-        """Whether there were queries since the last report."""
-        return self._last_report is not None and self._last_report.asked != self._responder.asked
-
-    def _report(self, now: float) -> Iterable[Message]:
-        endpoints = tuple(str(server) for server in self._servers.values())
+    def _report(self, schedule: Schedule) -> Iterable[Message]:
+        """Report a change of the addresses, problems or zones immediately, and new queries every `REPORT_INTERVAL`."""
+        endpoints = tuple(server.endpoint for server in self._servers.values())
         problems = (*self._unusable.values(), *(self._resolved.problems if self._resolved is not None else ()))
         zones = tuple(zone for mesh in self._zone.started() for zone in self._zones(mesh))
         last = self._last_report
-        same = last is not None and (last.endpoints, last.problems, last.zones) == (endpoints, problems, zones)
-        if same and not (self._has_new_queries() and now >= self._reported_at + REPORT_INTERVAL):
-            return []
+        if last is not None and (last.endpoints, last.problems, last.zones) == (endpoints, problems, zones):
+            has_new_queries = last.asked != self._responder.asked
+            if not (has_new_queries and schedule.is_due(self._reported_at + REPORT_INTERVAL)):
+                return []
         self._version += 1
-        self._reported_at = now
+        self._reported_at = schedule.now
         self._last_report = m.NamesServed(
             self._version, endpoints, self._responder.asked, self._responder.dropped, problems, zones
         )

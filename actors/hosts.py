@@ -14,8 +14,9 @@ from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.hosts_file import HostsFile
 from smeg.edges.system.short_names import Network, ShortNames
 from smeg.errors import LocalError
-from smeg.names.hosts_file import without
+from smeg.names.hosts_file import without_addresses_in
 from smeg.names.zone import Zone
+from smeg.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
 """seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
@@ -28,7 +29,7 @@ CHECK_INTERVAL = 5.0
 whether static clients have expired."""
 
 
-def _clashing(meshes: Iterable[Network]) -> list[Network]:
+def _clashing_networks(meshes: Iterable[Network]) -> list[Network]:
     """The IPv4 networks of meshes in which this host has no IPv4, because it reaches another network with the same
     addresses."""
     routed = routed_ipv4()
@@ -46,40 +47,40 @@ class HostsActor(Actor):
         self._written_version = 0
         self._write_at = runtime.now() + FIRST_WRITE_DELAY
         self._earliest_write = 0.0
-        self._failed = False
+        self._has_failed = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        if isinstance(message, m.Tick):
-            if now >= self._write_at:
-                self._zone.remove_expired()
-                return self._write(now)
-            return []
         self._zone.update(message)
         changed = self._zone.version != self._written_version or isinstance(message, m.Resolved)
         if changed and self._zone.started():
             self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))
         return []
 
-    def next_deadline(self) -> float | None:
-        return self._write_at
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        return self._write(schedule.now) if schedule.is_due(self._write_at) else []
 
     def release(self) -> None:
         try:
-            self._file.write((), self._zone.meshes(), last=True)
+            self._file.write((), self._zone.zones_by_network(), last=True)
         except LocalError as error:
             self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
 
     def _write(self, now: float) -> Iterable[Message]:
+        self._zone.remove_expired()
         self._written_version = self._zone.version
-        self._write_at, self._earliest_write = now + CHECK_INTERVAL, now + MIN_WRITE_INTERVAL
-        meshes = self._zone.meshes()
-        names = without(_clashing(meshes), self._zone.host_entries())
+        self._write_at = now + CHECK_INTERVAL
+        self._earliest_write = now + MIN_WRITE_INTERVAL
+        meshes = self._zone.zones_by_network()
+        names = without_addresses_in(_clashing_networks(meshes), self._zone.host_entries())
         taken = self._short_names.taken_names([label for label, _, _ in names], meshes.keys(), now)
+        had_failed = self._has_failed
         try:
-            if not self._file.write(names, meshes, taken, now):
-                self._write_at = self._earliest_write
+            is_written = self._file.write(names, meshes, taken, now)
         except LocalError as error:
-            failed_before, self._failed = self._failed, True
-            return [] if failed_before else [m.Alarm("", error.problem)]
-        failed_before, self._failed = self._failed, False
-        return [m.AlarmOver("", "hosts-unwritten")] if failed_before else []
+            self._has_failed = True
+            return [] if had_failed else [m.Alarm("", error.problem)]
+        self._has_failed = False
+        if not is_written:
+            # Another program has the file open.
+            self._write_at = self._earliest_write
+        return [m.AlarmOver("", "hosts-unwritten")] if had_failed else []

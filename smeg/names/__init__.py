@@ -1,5 +1,10 @@
-"""The names of a mesh as a DNS zone, and DNS answers as bytes.
+"""The names of members, in DNS and in /etc/hosts. `docs/dns.md` has the rules.
 
-`index` finds the members to which a label leads within one mesh. `zone` joins all meshes of the node. `dns_messages`
-turns a query into an answer. The sockets are in `edges/serving`. Start with `zone.py`; `docs/dns.md` has the rules.
+A member's name, alias and services are part of its signed record, which gossip brings to all members. On each of them,
+`actors/dns.py` and `actors/hosts.py` get the records in `MembersChanged`, and pass them to a `Zone`.
+
+    zone            the records of each name, in all meshes of this node; start here
+    index           the members and addresses to which a label leads within one mesh
+    dns_messages    turns the bytes of a query into the bytes of the answer
+    hosts_file      the text of /etc/hosts with the names of the zone
 """

@@ -1,12 +1,14 @@
 """Turns the bytes of a DNS query into those of the answer (RFC 1035, 2308, 6891, 8482). No query raises an exception.
 
-Answers are cached until the zone changes. Most queries are repeated, and reading a query takes far longer than a
-look-up in the cache. The sockets are elsewhere.
+dnspython reads and writes the messages, and `Zone.find` has the records. Answers are cached until the zone changes,
+because dnspython alone would reach only a small part of `RATE`.
 """
+
+# dnspython's constructors of records have no type annotations.
+# mypy: allow-untyped-calls
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 
@@ -14,45 +16,47 @@ import dns.exception
 import dns.flags
 import dns.message
 import dns.name
+import dns.opcode
 import dns.rcode
-import dns.rdata
-import dns.rdataclass
-
-# dnspython would import these only when it first needs them. By then an upgrade may have replaced the files.
-import dns.rdtypes.ANY.NS
-import dns.rdtypes.ANY.OPT
-import dns.rdtypes.ANY.PTR
-import dns.rdtypes.ANY.SOA
-import dns.rdtypes.ANY.TXT
-import dns.rdtypes.IN.A
-import dns.rdtypes.IN.AAAA
-import dns.rdtypes.IN.SRV
 import dns.rrset
+from dns.rdata import Rdata
+from dns.rdataclass import RdataClass
 from dns.rdatatype import RdataType
+from dns.rdtypes.ANY.CNAME import CNAME
+from dns.rdtypes.ANY.NS import NS
+from dns.rdtypes.ANY.PTR import PTR
+from dns.rdtypes.ANY.SOA import SOA
+from dns.rdtypes.ANY.TXT import TXT
+from dns.rdtypes.IN.A import A
+from dns.rdtypes.IN.AAAA import AAAA
+from dns.rdtypes.IN.SRV import SRV
 
 from smeg.allowance import Allowance
-from smeg.names.zone import Data, Found, Name, Server, Target, Texts, Zone
+from smeg.names.zone import Data, LookupResult, Name, ServiceLocation, Target, Texts, Zone
 
-NOBODY: Name = ("nobody", "invalid")
+CONTACT: Name = ("nobody", "invalid")
 """The contact address of the zone, in its SOA record."""
 TTL = 5
 """seconds for which answers may be cached, also negative ones. Short, because a member may die at any moment."""
-LARGEST = 1232
+MAX_UDP_SIZE = 1232
 """bytes of an answer over UDP. This size passes every IPv6 link without being fragmented."""
-SMALLEST = 512
+DEFAULT_UDP_SIZE = 512
 """bytes of an answer over UDP if the client does not say how much it accepts (RFC 1035, 4.2.1)."""
-LARGEST_TCP = 65535
-RATE, BURST = 40_000.0, 40_000.0
-"""Queries per second that are answered, and queries at once, if all answers are cached."""
+MAX_TCP_SIZE = 65535
+RATE = 40_000.0
+"""queries per second that are answered, if all answers are cached."""
+BURST = 40_000.0
+"""queries that are answered in a row after a pause."""
 UNCACHED_COST = 20.0
 """The number of cached answers that cost as much as making a new one."""
 MAX_CACHED = 8192
-"""cached answers, to queries of at most `MAX_CACHED_QUERY`."""
+"""answers in the cache."""
 MAX_CACHED_QUERY = 300
+"""bytes of the longest query whose answer is cached."""
 
-_HEADER = 12
-_RESPONSE, _OPCODE, _RECURSION_DESIRED = 0x8000, 0x7800, 0x0100
-_IN = dns.rdataclass.IN
+_HEADER_SIZE = 12
+_IN = RdataClass.IN
+_POINTER_TYPES = {RdataType.CNAME: CNAME, RdataType.NS: NS, RdataType.PTR: PTR}
 
 
 class Responder:
@@ -62,14 +66,14 @@ class Responder:
         self._zone = zone
         self._version = zone.version
         self._cache: dict[tuple[bool, bytes], bytes] = {}
-
+        """The answers, by whether the query came by TCP and by its bytes. Both lack the id: the first two bytes."""
         self._allowance = Allowance(RATE, BURST)
         self.asked = 0
         self.dropped = 0
         """Queries that got no answer, because there were too many."""
 
     def answer(self, query: bytes, tcp: bool, now: float) -> bytes | None:
-        """The answer, over TCP with at most 64 KiB. None if this is not a query, or if there are more than `RATE`."""
+        """The answer to a query. None if the bytes are not a query, or if queries arrive faster than `RATE`."""
         self.asked += 1
         if not self._allowance.take(now):
             self.dropped += 1
@@ -81,7 +85,7 @@ class Responder:
         answer = self._cache.get(key)
         if answer is None:
             self._allowance.spend(now, UNCACHED_COST - 1)
-            made = self._make(query, tcp)
+            made = self._make_answer(query, tcp)
             if made is None:
                 return None
             answer = made[2:]
@@ -89,23 +93,23 @@ class Responder:
                 self._cache[key] = answer
         return query[:2] + answer
 
-    def _make(self, raw: bytes, tcp: bool) -> bytes | None:
-        if len(raw) < _HEADER:
+    def _make_answer(self, raw: bytes, tcp: bool) -> bytes | None:
+        if len(raw) < _HEADER_SIZE:
             return None
-        flags = int.from_bytes(raw[2:4], "big")
-        if flags & _RESPONSE:
-            # Otherwise two servers could answer each other for ever.
+        flags = dns.flags.Flag(int.from_bytes(raw[2:4], "big"))
+        if flags & dns.flags.QR:
+            # This is a response. If it got one, two servers could answer each other for ever.
             return None
-        if flags & _OPCODE:
-            return _bare(raw, flags, dns.rcode.NOTIMP)
+        if dns.opcode.from_flags(flags) != dns.opcode.QUERY:
+            return _error_header(flags, dns.rcode.NOTIMP)
         try:
             query = dns.message.from_wire(raw)
-            response = dns.message.make_response(query, our_payload=LARGEST)
-            room = LARGEST_TCP if tcp else min(max(SMALLEST, query.payload), LARGEST)
+            response = dns.message.make_response(query, our_payload=MAX_UDP_SIZE)
             self._fill(response, query)
         except (dns.exception.DNSException, ValueError):
-            return _bare(raw, flags, dns.rcode.FORMERR)
-        return _packed(response, room)
+            return _error_header(flags, dns.rcode.FORMERR)
+        max_size = MAX_TCP_SIZE if tcp else min(max(DEFAULT_UDP_SIZE, query.payload), MAX_UDP_SIZE)
+        return response.to_wire(max_size=max_size, prefer_truncation=True, want_shuffle=False)
 
     def _fill(self, response: dns.message.Message, query: dns.message.Message) -> None:
         """Raises `DNSException` if the question is not valid."""
@@ -120,8 +124,8 @@ class Responder:
             raise dns.exception.FormError
         name = tuple(label.decode("latin-1").lower() for label in question.name.labels[:-1])
         found = self._zone.find(name)
-        transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
-        if found is None or transfer or question.rdclass not in (_IN, dns.rdataclass.ANY):
+        is_transfer = kind in (RdataType.AXFR, RdataType.IXFR, RdataType.MAILA, RdataType.MAILB)
+        if found is None or is_transfer or question.rdclass not in (_IN, RdataClass.ANY):
             response.set_rcode(dns.rcode.REFUSED)
             return
         response.flags |= dns.flags.AA
@@ -141,7 +145,7 @@ class Responder:
         elif any(rrset.rdtype == RdataType.SRV for rrset in answers):
             response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in found.additional.items()]
 
-    def _answers(self, owner: dns.name.Name, found: Found, kind: RdataType, name: Name) -> list[dns.rrset.RRset]:
+    def _answers(self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name) -> list[dns.rrset.RRset]:
         """The owner name is spelled as in the question, because some resolvers check that."""
         answers = [
             _rrset(owner, type_, data)
@@ -157,52 +161,36 @@ class Responder:
     def _soa(self, apex: Name) -> dns.rrset.RRset:
         serial = self._zone.version & 0xFFFFFFFF
         # Nobody transfers the zone. So only the minimum matters: for how long negative answers may be cached.
-        numbers = struct.pack("!5I", serial, 3600, 600, 86400, TTL)
-        return _rrset(_name(apex), RdataType.SOA, [_wire(self._zone.server) + _wire(NOBODY) + numbers])
+        soa = SOA(_IN, RdataType.SOA, _name(self._zone.server), _name(CONTACT), serial, 3600, 600, 86400, TTL)
+        return dns.rrset.from_rdata(_name(apex), TTL, soa)
 
 
-def _bare(raw: bytes, flags: int, rcode: int) -> bytes:
-    """An answer with only a header, which has the error code."""
-    kept = flags & (_OPCODE | _RECURSION_DESIRED)
-    return raw[:2] + (_RESPONSE | kept | rcode).to_bytes(2, "big") + bytes(8)
-
-
-def _packed(response: dns.message.Message, room: int) -> bytes:
-    """Pack the response into `room` bytes. If it does not fit, leave out the additional section. If it still does not
-    fit, leave out everything and set the flag for truncated answers."""
-    try:
-        return response.to_wire(max_size=room, want_shuffle=False)
-    except dns.exception.TooBig:
-        response.additional = []
-    try:
-        return response.to_wire(max_size=room, want_shuffle=False)
-    except dns.exception.TooBig:
-        response.answer, response.authority = [], []
-        response.flags |= dns.flags.TC
-        return response.to_wire(max_size=room, want_shuffle=False)
+def _error_header(query_flags: dns.flags.Flag, rcode: dns.rcode.Rcode) -> bytes:
+    """The answer to a query that cannot be read: only a header, with the error code."""
+    response = dns.message.Message(id=0)
+    response.flags = dns.flags.QR | (query_flags & dns.flags.RD)
+    response.set_opcode(dns.opcode.from_flags(query_flags))
+    response.set_rcode(rcode)
+    return response.to_wire()
 
 
 def _name(labels: Name) -> dns.name.Name:
     return dns.name.Name((*(label.encode("latin-1") for label in labels), b""))
 
 
-def _wire(name: Name) -> bytes:
-    return _name(name).to_wire() or b""
+def _rrset(owner: dns.name.Name, kind: RdataType, records: Iterable[Data]) -> dns.rrset.RRset:
+    return dns.rrset.from_rdata_list(owner, TTL, [_rdata(kind, data) for data in records])
 
 
-def _rrset(owner: dns.name.Name, kind: RdataType, data: Iterable[Data | bytes]) -> dns.rrset.RRset:
-    packed = [each if isinstance(each, bytes) else _data(each) for each in data]
-    found = [dns.rdata.from_wire(_IN, kind, each, 0, len(each)) for each in packed]
-    return dns.rrset.from_rdata_list(owner, TTL, found)
-
-
-def _data(data: Data) -> bytes:
+def _rdata(kind: RdataType, data: Data) -> Rdata:
     match data:
-        case IPv6Address() | IPv4Address():
-            return data.packed
-        case Server(port, target):
-            return struct.pack("!3H", 0, 0, port) + _wire(target)
+        case IPv4Address():
+            return A(_IN, kind, str(data))
+        case IPv6Address():
+            return AAAA(_IN, kind, str(data))
+        case ServiceLocation(port, target):
+            return SRV(_IN, kind, priority=0, weight=0, port=port, target=_name(target))
         case Texts(strings):
-            return b"".join(bytes([len(each)]) + each for each in strings)
+            return TXT(_IN, kind, strings)
         case Target(name):
-            return _wire(name)
+            return _POINTER_TYPES[kind](_IN, kind, _name(name))

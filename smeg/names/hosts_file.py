@@ -4,7 +4,7 @@
     10.98.17.4 web.home.smeg web # smeg-node
 
 Other programs sort the file, remove its comments, and join or split its lines. So each line is recognised on its own:
-by its mark, or by an address in one of this node's meshes together with a name in their zone. Everything else in the
+by its comment, or by an address in one of this node's meshes together with a name in their zone. Everything else in the
 file belongs to others and stays as it is.
 
 Releases 1 and 2 wrote their lines without marks, between the comments `BEGIN` and `END`.
@@ -19,18 +19,19 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 
 from smeg.model.ipv4 import is_private
 
-MARK = b"smeg-node"
+OWN_COMMENT = b"smeg-node"
 """The comment at the end of each line."""
 BEGIN = b"# Members of this machine's meshes, kept up to date by smeg-node. Do not change these lines."
 END = b"# End of the lines of smeg-node."
-_BEGINNINGS = (b"fd", b"10.", b"172.", b"192.168.")
-_NEVER = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
+_ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
+"""Every address in a mesh begins with one of these."""
+_RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
 Address = IPv4Address | IPv6Address
 HostEntry = tuple[str, str, tuple[Address, ...]]
 """A label, the label of its mesh, and the addresses to which it leads."""
 MeshZones = Mapping[IPv4Network | IPv6Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
-ShortNames = dict[tuple[Address | None, bytes], set[bytes]]
+_ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
 """The short forms of the full names that lines with the same address and the same comment have."""
 
 
@@ -48,19 +49,27 @@ def with_names(
     answers. `meshes` are the meshes in which this node is or was.
     """
     lines = BytesIO(file).readlines()
-    others = _of_others(lines, meshes or {})
-    taken = {*_NEVER, hostname.partition(".")[0].lower(), *_names(others)}
+    others = _foreign_parts(lines, meshes or {})
+    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_names(others)}
     missing = {tuple(line.split()): line for line in _lines(names, taken, resolvable, zone)}
-    kept = b"".join(
-        line if foreign_part != line and missing.pop(tuple(line.split()), b"") else foreign_part
-        for line, foreign_part in zip(lines, others, strict=True)
-    )
+    parts = []
+    for line, foreign_part in zip(lines, others, strict=True):
+        words = tuple(line.split())
+        if foreign_part != line and words in missing:
+            # This line of smeg-node is still right, so it stays where it is.
+            del missing[words]
+            parts.append(line)
+        else:
+            parts.append(foreign_part)
+    kept = b"".join(parts)
     if missing and kept and not kept.endswith(b"\n"):
         kept += b"\n"
     return kept + b"".join(missing.values())
 
 
-def without(networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]) -> list[HostEntry]:
+def without_addresses_in(
+    networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]
+) -> list[HostEntry]:
     """The names without their addresses in these networks."""
     if not networks:
         return list(names)
@@ -74,22 +83,32 @@ def _lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[st
     for label, mesh, addresses in names:
         short = "" if label in taken or label in resolvable else f" {label}"
         taken.add(label)
-        yield from (f"{address} {label}.{mesh}.{zone}{short} # ".encode() + MARK + b"\n" for address in addresses)
+        yield from (
+            f"{address} {label}.{mesh}.{zone}{short} # ".encode() + OWN_COMMENT + b"\n" for address in addresses
+        )
 
 
-def _of_others(lines: list[bytes], meshes: MeshZones) -> list[bytes]:
+def _foreign_parts(lines: list[bytes], meshes: MeshZones) -> list[bytes]:
     """The part of each line that other programs wrote: the whole line, some of its names, or nothing."""
-    old = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
-    first, last = old.get(BEGIN, 0), old.get(END, 0)
-    # If there are other lines between the comments, any line there may belong to another program.
-    block = range(first, last) if all(_is_whole(line.split()) for line in lines[first + 1 : last]) else range(0)
-    outside = (line for number, line in enumerate(lines) if number not in block and _begins_like_ours(line))
-    short = _short_names(outside, meshes)
-    return [_of_line(line, number in block, meshes, short) for number, line in enumerate(lines)]
+    block = _unmarked_block(lines)
+    outside = (line for number, line in enumerate(lines) if number not in block and _may_have_mesh_address(line))
+    short = _short_forms(outside, meshes)
+    return [_foreign_part(line, number in block, meshes, short) for number, line in enumerate(lines)]
 
 
-def _short_names(lines: Iterable[bytes], meshes: MeshZones) -> ShortNames:
-    found: ShortNames = {}
+def _unmarked_block(lines: list[bytes]) -> range:
+    """The numbers of the lines between `BEGIN` and `END`. Empty if a line there has another format than smeg-node's,
+    because then any of them may belong to another program."""
+    comments = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
+    first = comments.get(BEGIN, 0)
+    last = comments.get(END, 0)
+    if all(_is_own_format(line.split()) for line in lines[first + 1 : last]):
+        return range(first, last)
+    return range(0)
+
+
+def _short_forms(lines: Iterable[bytes], meshes: MeshZones) -> _ShortForms:
+    found: _ShortForms = {}
     for line in lines:
         text, _, comment = line.partition(b"#")
         address, full = _full_names(text, meshes)
@@ -98,24 +117,26 @@ def _short_names(lines: Iterable[bytes], meshes: MeshZones) -> ShortNames:
     return found
 
 
-def _of_line(line: bytes, in_block: bool, meshes: MeshZones, short: ShortNames) -> bytes:
-    if not line.startswith(b"#") and not _begins_like_ours(line):
+def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortForms) -> bytes:
+    if not line.startswith(b"#") and not _may_have_mesh_address(line):
         return line
     if b" ".join(line.split()) in (BEGIN, END):
         return b""
     text, sign, comment = line.partition(b"#")
     words = text.split()
-    marked = in_block or comment.strip().lower() == MARK
-    if marked and _is_whole(words):
+    marked = in_block or comment.strip().lower() == OWN_COMMENT
+    if marked and _is_own_format(words):
         return b""
     address, full = _full_names(text, meshes)
     # Another program may have joined lines with the same address, or given each name a line of its own.
-    gone = full | {name.partition(b".")[0] for name in full} | short.get((address, comment.strip()), set())
-    left = [word for word in words[1:] if word.lower() not in gone]
-    if len(left) == len(words[1:]):
+    own = full | {name.partition(b".")[0] for name in full} | short.get((address, comment.strip()), set())
+    foreign = [name for name in words[1:] if name.lower() not in own]
+    if foreign == words[1:]:
         return line
-    remark = b"" if marked else sign + comment.rstrip()
-    return b" ".join(filter(None, [*(words[:1] if left else []), *left, remark])) + b"\n" if left or remark else b""
+    kept = [words[0], *foreign] if foreign else []
+    if sign and not marked:
+        kept.append(sign + comment.rstrip())
+    return b" ".join(kept) + b"\n" if kept else b""
 
 
 def _full_names(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[bytes]]:
@@ -127,22 +148,22 @@ def _full_names(text: bytes, meshes: MeshZones) -> tuple[Address | None, set[byt
     return address, {word for word in words if word.endswith(ends)}
 
 
-def _is_whole(words: list[bytes]) -> bool:
-    """Whether these are all the words of a line of ours, in any zone: `fd51::1 web.home.smeg web`."""
+def _is_own_format(words: list[bytes]) -> bool:
+    """Whether these words are a complete line as smeg-node writes it, in any zone: `fd51::1 web.home.smeg web`."""
     if len(words) not in (2, 3) or _address(words[0]) is None or words[1].count(b".") < 2:
         return False
     return len(words) == 2 or words[2] == words[1].partition(b".")[0]
 
 
-def _begins_like_ours(line: bytes) -> bool:
-    """Whether this may begin with an address in a mesh. Long lists of blocked names do not."""
-    return line.lstrip()[:8].lower().startswith(_BEGINNINGS)
+def _may_have_mesh_address(line: bytes) -> bool:
+    """A quick test that skips the long lists of blocked names which some hosts files have."""
+    return line.lstrip()[:8].lower().startswith(_ADDRESS_PREFIXES)
 
 
 def _address(word: bytes) -> Address | None:
     """An address that may be in a mesh; None for anything else."""
     with suppress(ValueError):
-        if _begins_like_ours(word):
+        if _may_have_mesh_address(word):
             found = ip_address(word.decode("latin-1"))
             return found if found.version == 6 or is_private(IPv4Network(found)) else None
     return None

@@ -1,4 +1,4 @@
-"""Finds the members of one mesh to which a label leads, and those that offer a service.
+"""Finds the members and addresses to which a label leads within one mesh, and the members that offer a service.
 
 Three kinds of labels lead to a member:
 
@@ -7,32 +7,34 @@ Three kinds of labels lead to a member:
   of a member does not free its alias.
 - Its name, which can be chosen freely. It leads to the live member that had it first, unless it is also an alias.
 
-Only members that have changed are indexed again. A label leads to a static client only if it leads to no
-member (`device_names`). DNS messages are handled elsewhere.
+A label leads to a static client only if it leads to no member.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from ipaddress import IPv6Address
+from collections.abc import Collection, Iterator, Mapping
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from typing import Any
 
 from smeg.documents.addresses import node_id
+from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import LABEL, Service
 from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceNames
 from smeg.membership.name_conflicts import name_keepers
+from smeg.model.ipv4 import network_of
 from smeg.model.members import Members
+from smeg.model.shares import held_range, holders, member_addresses, shares
 
-MOST = 16
-"""members at most in an answer, if several share a name or offer a service. Those with the lowest keys are taken."""
+MAX_MEMBERS = 16
+"""members in an answer, if several share a name or offer a service. The members with the lowest keys are taken."""
 ServiceKey = tuple[str, str]
 """The name and the protocol of a service."""
 
 
 class MeshNames:
-    """The labels of one mesh."""
+    """The labels of the members and static clients of one mesh."""
 
     def __init__(self) -> None:
         self.members = Members()
@@ -45,7 +47,7 @@ class MeshNames:
         self._services: dict[ServiceKey, set[NodeKey]] = {}
 
     def take(self, members: Members) -> bool:
-        """Set the members. Returns whether anything has changed."""
+        """Set the members, and index the changed ones again. Returns whether anything has changed."""
         old, new = self.members.table, members.table
         removed = [member for key, member in old.items() if new.get(key) is not member]
         added = [member for key, member in new.items() if old.get(key) is not member]
@@ -70,15 +72,15 @@ class MeshNames:
         if claimed:
             return (min(claimed),)
         named = self._names.get(label, set())
-        living = [key for key in named if key not in self._pruned]
-        return tuple(sorted(name_keepers(self.members, living or named))[:MOST])
+        alive = [key for key in named if key not in self._pruned]
+        return tuple(sorted(name_keepers(self.members, alive or named))[:MAX_MEMBERS])
 
     def has_label(self, label: str) -> bool:
         """Whether a label leads to any member or static client."""
         return bool(self.called(label) or self.static_clients_called(label))
 
     def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
-        return self._living(self._services.get(service, frozenset()))
+        return self._prefer_alive(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
         """The protocols of all services that members offer."""
@@ -89,15 +91,15 @@ class MeshNames:
         record = self.members[key].record
         if record.profile.alias and self.called(record.profile.alias) == (key,):
             return record.profile.alias
-        first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
-        return record.name if first and self.called(record.name) == (key,) else node_id(key)
+        had_name_first = name_keepers(self.members, self._names.get(record.name, ())) == [key]
+        return record.name if had_name_first and self.called(record.name) == (key,) else node_id(key)
 
     def static_clients_called(self, label: str) -> tuple[IPv6Address, ...]:
         """The static clients to which a label leads, if it leads to no member."""
         if self.called(label):
             return ()
         found = self.static_clients.called(label)
-        return tuple(found[peer] for peer in self._living(found))
+        return tuple(found[peer] for peer in self._prefer_alive(found))
 
     def static_clients_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         """The static clients with this name that belong to these peers."""
@@ -111,8 +113,8 @@ class MeshNames:
         if found is None:
             return ()
         peer, name = found
-        alone = len(self.static_clients.called(name)) == 1 and not self.called(name)
-        return (name,) if alone else (name, self.canonical(peer))
+        is_unique = len(self.static_clients.called(name)) == 1 and not self.called(name)
+        return (name,) if is_unique else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:
         return self.members[key].record.profile.services
@@ -127,9 +129,10 @@ class MeshNames:
         """The labels that people have chosen: aliases and names."""
         return sorted({*self._aliases, *self._names})
 
-    def _living(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
-        living = [key for key in keys if key not in self._pruned]
-        return tuple(sorted(living or keys)[:MOST])
+    def _prefer_alive(self, keys: Collection[NodeKey]) -> tuple[NodeKey, ...]:
+        """The live members among `keys`. If all are dead, the dead ones."""
+        alive = [key for key in keys if key not in self._pruned]
+        return tuple(sorted(alive or keys)[:MAX_MEMBERS])
 
     def _index(self, member: Member) -> None:
         self._ids[node_id(member.key)] = member.key
@@ -153,3 +156,43 @@ class MeshNames:
             yield self._names, record.name
         for service in record.profile.services:
             yield self._services, service.name_and_protocol
+
+
+class Ipv4Names:
+    """The IPv4 addresses of the members of one mesh, and of the machines in its shared networks."""
+
+    def __init__(self, mesh: str) -> None:
+        self.mesh = network_of(mesh)
+        """The IPv4 network of the mesh. Admins can choose another one."""
+        self._addresses: Mapping[NodeKey, IPv4Address] = {}
+        self._ranges: dict[tuple[str, IPv4Network], IPv4Network] = {}
+        """The range of each shared network in the mesh, by site and network."""
+
+    def update(self, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
+        """Set the members and their annexes. Returns whether anything has changed."""
+        before = self._addresses, self._ranges
+        self._addresses = member_addresses(self.mesh, members, annexes)
+        shared = shares(members, annexes)
+        range_holders = holders(shared)
+        self._ranges = {
+            share.location: mesh_range
+            for of_member in shared.values()
+            for share in of_member
+            if (mesh_range := held_range(self.mesh.network, share, range_holders))
+        }
+        return before != (self._addresses, self._ranges)
+
+    def of_members(self, keys: Collection[NodeKey]) -> tuple[IPv4Address, ...]:
+        return tuple(self._addresses[key] for key in keys if key in self._addresses)
+
+    def of_machine(self, label: str, site: str) -> IPv4Address | None:
+        """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so
+        it also works where 192.168.1.20 is another machine."""
+        try:
+            address = IPv4Address(label.replace("-", "."))
+        except ValueError:
+            return None
+        for (its_site, network), mesh_range in self._ranges.items():
+            if its_site == site and address in network:
+                return mesh_range[int(address) - int(network.network_address)]
+        return None

@@ -15,9 +15,10 @@ The configuration may name another zone instead of `smeg`.
 | `LABEL._short.smeg` | CNAME to `LABEL.MESH.smeg`, if the short name LABEL means nothing else on this host |
 
 Each `MESH.smeg` is a zone of its own, because other names that end in `smeg` or `internal` may belong to somebody else.
-MESH is the id of a mesh, or its name if only one mesh of this node has that name. LABEL is explained in `index`, and
-CLIENT in `device_names`. This file only works with values: it neither reads nor writes DNS messages, and asks no other
-server.
+MESH is the id of a mesh, or its name if only one mesh of this node has that name. LABEL is the id, the alias or the
+name of a member, in this order of precedence (`index`). CLIENT is the name of a static client.
+
+`Zone.update` takes the snapshots of the meshes, and `Zone.find` looks a name up. No other server is ever asked.
 """
 
 from __future__ import annotations
@@ -35,8 +36,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.profile import Service
 from smeg.model.ipv4 import network_of
 from smeg.model.static_clients import static_clients
-from smeg.names.index import MeshNames
-from smeg.names.ipv4_names import Ipv4Names
+from smeg.names.index import Ipv4Names, MeshNames
 
 Name = tuple[str, ...]
 """Labels in lower case, without the root."""
@@ -45,15 +45,17 @@ APEX: Name = ("smeg",)
 SHORT = "_short"
 """The search domain that completes short names is `_short.smeg`."""
 _REVERSE: Name = ("ip6", "arpa")
-_PREFIX, _ADDRESS = 16, 32
-"""The number of labels of a mesh's prefix in `ip6.arpa`, and of an address."""
-_STRING = 255
+_ADDRESS_LABELS = 32
+"""labels of an address in `ip6.arpa`: one for each hexadecimal digit."""
+_PREFIX_LABELS = 16
+"""labels of a mesh's prefix."""
+_MAX_TXT_STRING = 255
 """bytes of one string of a TXT record."""
 
 
 @dataclass(frozen=True, slots=True)
-class Server:
-    """The location of a service."""
+class ServiceLocation:
+    """The data of an SRV record."""
 
     port: int
     target: Name
@@ -61,21 +63,23 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Texts:
+    """The data of a TXT record."""
+
     strings: tuple[bytes, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A name to which another name points."""
+    """The data of a CNAME, NS or PTR record."""
 
     name: Name
 
 
-Data = IPv4Address | IPv6Address | Server | Texts | Target
+Data = IPv4Address | IPv6Address | ServiceLocation | Texts | Target
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class LookupResult:
     """The records of a name in one of the zones."""
 
     apex: Name
@@ -103,10 +107,15 @@ class _Mesh:
     def networks(self) -> tuple[IPv6Network, IPv4Network]:
         return overlay_prefix(self.id), self.ipv4.mesh.network
 
+    def addresses(self, keys: tuple[NodeKey, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
+        """The addresses of these members, IPv6 first."""
+        return (*(self.index.members[key].address for key in keys), *self.ipv4.of_members(keys))
+
     def read_annexes(self, wall: int) -> bool:
-        """Update the static clients and the IPv4 addresses. Returns whether they have changed."""
-        changed = self.ipv4.update(self.index.members, self.annexes)
-        return self.read_static_clients(wall) or changed
+        """Update the IPv4 addresses and the static clients. Returns whether they have changed."""
+        ipv4_changed = self.ipv4.update(self.index.members, self.annexes)
+        static_clients_changed = self.read_static_clients(wall)
+        return ipv4_changed or static_clients_changed
 
     def read_static_clients(self, wall: int) -> bool:
         """Update the static clients. Returns whether they have changed."""
@@ -121,17 +130,12 @@ class Zone:
         self, addresses: Iterable[IPv4Address | IPv6Address], wall: Callable[[], int], apex: Name = APEX
     ) -> None:
         self.apex = apex
-        found = tuple(addresses)
-        self._server: dict[str, tuple[Data, ...]] = {
-            kind: of_kind
-            for kind, family in (("A", IPv4Address), ("AAAA", IPv6Address))
-            if (of_kind := tuple(each for each in found if isinstance(each, family)))
-        }
+        self._server_records = _address_records(tuple(addresses))
         self._wall = wall
         self._meshes: dict[str, _Mesh] = {}
         self._started: dict[str, _Mesh] = {}
-        """The meshes that have started, by id, in that order."""
-        self._short: frozenset[str] = frozenset()
+        """The meshes that have started, by id, in the order of their start."""
+        self._short_names: frozenset[str] = frozenset()
         """Labels that can be used alone as short names, because they mean nothing else on this host."""
         self.version = 0
         """Grows whenever an answer changes."""
@@ -142,7 +146,7 @@ class Zone:
         return ("ns", *self.apex)
 
     def update(self, message: Message) -> None:
-        """Update the zone from a snapshot."""
+        """Update the zone from a snapshot. Other messages are ignored."""
         match message:
             case m.MembersChanged(mesh_id, members=members):
                 mesh = self._mesh(mesh_id)
@@ -161,13 +165,15 @@ class Zone:
             case m.MeshStarted(mesh_id, name):
                 mesh = self._mesh(mesh_id)
                 changed = mesh_id not in self._started or mesh.name != name
-                mesh.name, self._started[mesh_id] = name, mesh
+                mesh.name = name
+                self._started[mesh_id] = mesh
             case m.MeshStopped(mesh_id):
                 changed = self._meshes.pop(mesh_id, None) is not None
                 self._started.pop(mesh_id, None)
             case _:
                 changed = False
-        self.version += changed
+        if changed:
+            self.version += 1
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         if mesh_id not in self._meshes:
@@ -177,17 +183,18 @@ class Zone:
     def remove_expired(self) -> None:
         """Remove static clients that have expired."""
         for mesh in self._meshes.values():
-            self.version += mesh.read_static_clients(self._wall())
+            if mesh.read_static_clients(self._wall()):
+                self.version += 1
 
     def has_static_clients(self) -> bool:
         return any(mesh.index.static_clients.labels() for mesh in self._meshes.values())
 
     def serves(self, address: IPv4Address | IPv6Address) -> bool:
-        """Whether a client with this address may ask. This host itself and members may."""
-        found = (network for mesh in self._started.values() for network in mesh.networks)
-        return address.is_loopback or any(address in network for network in found)
+        """Whether a client with this address may send queries. Only this host itself and members may."""
+        networks = (network for mesh in self._started.values() for network in mesh.networks)
+        return address.is_loopback or any(address in network for network in networks)
 
-    def find(self, name: Name) -> Found | None:
+    def find(self, name: Name) -> LookupResult | None:
         """The records of a name; None if the name is in no zone of this server."""
         if name[-len(self.apex) :] == self.apex:
             return self._find_by_name(name[: -len(self.apex)])
@@ -199,7 +206,7 @@ class Zone:
         """All names with records, except those of the server itself."""
         found: list[Name] = []
         for mesh in self._started.values():
-            index, mesh_label = mesh.index, self._label(mesh)
+            index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
                 services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
@@ -215,15 +222,16 @@ class Zone:
 
     def set_short_names(self, labels: frozenset[str]) -> None:
         """Set the labels that can be used alone as short names."""
-        self.version += labels != self._short
-        self._short = labels
+        if labels != self._short_names:
+            self._short_names = labels
+            self.version += 1
 
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
         """The zones with the names of a mesh: one with the name of the mesh, such as `home.smeg`, and one with its
         id."""
         return tuple(".".join((label, *self.apex)) for label in (self._started[mesh].name, mesh))
 
-    def meshes(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
+    def zones_by_network(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
         """The networks of the meshes, and the zones of the names there. Two meshes may have the same IPv4 network."""
         found: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
         for mesh in self._started.values():
@@ -234,85 +242,79 @@ class Zone:
     def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
         """The names that people have chosen, without ids: the label, the label of the mesh, and the addresses."""
         for mesh in self._started.values():
-            index, mesh_label = mesh.index, self._label(mesh)
+            index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.chosen_labels():
-                keys = index.called(label)
-                four = (address for key in keys for address in mesh.ipv4.of(key))
-                yield label, mesh_label, (*(index.members[key].address for key in keys), *four)
+                yield label, mesh_label, mesh.addresses(index.called(label))
             for label in sorted(index.static_clients.labels()):
                 if found := index.static_clients_called(label):
                     yield label, mesh_label, found
 
     # Forward look-ups.
 
-    def _find_by_name(self, name: Name) -> Found:
+    def _find_by_name(self, name: Name) -> LookupResult:
         match name:
             case ():
-                return Found(self.apex, records={"NS": (Target(self.server),)})
+                return LookupResult(self.apex, records={"NS": (Target(self.server),)})
             case ("ns",):
-                return Found(self.apex, records=self._server)
+                return LookupResult(self.apex, records=self._server_records)
             case (last,) if last == SHORT:
-                return Found(self.apex)
+                return LookupResult(self.apex)
             case (label, last) if last == SHORT:
                 return self._short_name(label)
         mesh = self._mesh_called(name[-1])
         if mesh is None:
-            return Found(self.apex, exists=False)
+            return LookupResult(self.apex, exists=False)
         return replace(self._in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
 
-    def _short_name(self, label: str) -> Found:
+    def _short_name(self, label: str) -> LookupResult:
         """The answer for a short name. If several meshes have the name, the first one counts."""
-        if label in self._short:
+        if label in self._short_names:
             for mesh in self._started.values():
                 if mesh.index.has_label(label):
-                    return Found(self.apex, cname=(label, self._label(mesh), *self.apex))
-        return Found(self.apex, exists=False)
+                    return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
+        return LookupResult(self.apex, exists=False)
 
-    def _in_mesh(self, mesh: _Mesh, name: Name) -> Found:
+    def _in_mesh(self, mesh: _Mesh, name: Name) -> LookupResult:
         index = mesh.index
         match name:
             case ():
-                return Found(self.apex, records={"NS": (Target(("_ns", self._label(mesh), *self.apex)),)})
+                return LookupResult(self.apex, records={"NS": (Target(("_ns", self._mesh_label(mesh), *self.apex)),)})
             case ("_ns",):
-                return Found(self.apex, records=self._server)
+                return LookupResult(self.apex, records=self._server_records)
             case (label,) if label in ("_tcp", "_udp"):
-                return Found(self.apex, exists=label[1:] in index.protocols())
+                return LookupResult(self.apex, exists=label[1:] in index.protocols())
             case (label,):
-                return self._node(mesh, index.called(label)) or self._static_clients(index.static_clients_called(label))
+                if keys := index.called(label):
+                    return self._member_records(mesh, keys)
+                return self._static_client_records(index.static_clients_called(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
-                return self._service(mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",))
-            case (protocol, label) if protocol in ("_tcp", "_udp"):
-                keys = index.called(label)
-                return Found(
-                    self.apex, any(each.protocol == protocol[1:] for key in keys for each in index.services(key))
+                return self._service_records(
+                    mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",)
                 )
+            case (protocol, label) if protocol in ("_tcp", "_udp"):
+                services = (service for key in index.called(label) for service in index.services(key))
+                return LookupResult(self.apex, exists=any(service.protocol == protocol[1:] for service in services))
             case (machine, label):
-                if found := mesh.ipv4.at_site(machine, label):
-                    return Found(self.apex, records={"A": found})
-                return self._static_clients(index.static_clients_of(machine, index.called(label)))
+                if address := mesh.ipv4.of_machine(machine, site=label):
+                    return LookupResult(self.apex, records={"A": (address,)})
+                return self._static_client_records(index.static_clients_of(machine, index.called(label)))
             case (service, protocol, label):
-                return self._service(mesh, index.called(label), service, protocol, ("SRV", "TXT"))
-        return Found(self.apex, exists=False)
+                return self._service_records(mesh, index.called(label), service, protocol, ("SRV", "TXT"))
+        return LookupResult(self.apex, exists=False)
 
-    def _static_clients(self, addresses: tuple[IPv6Address, ...]) -> Found:
-        return Found(self.apex, records={"AAAA": addresses}) if addresses else Found(self.apex, exists=False)
+    def _static_client_records(self, addresses: tuple[IPv6Address, ...]) -> LookupResult:
+        return LookupResult(self.apex, exists=bool(addresses), records=_address_records(addresses))
 
-    def _node(self, mesh: _Mesh, keys: tuple[NodeKey, ...]) -> Found | None:
-        """None if there are no members."""
-        if not keys:
-            return None
-        members = [mesh.index.members[key] for key in keys]
-        descriptions = [text.encode() for member in members if (text := member.record.profile.description)]
-        records: dict[str, tuple[Data, ...]] = {"AAAA": tuple(member.address for member in members)}
-        if found := tuple(address for key in keys for address in mesh.ipv4.of(key)):
-            records["A"] = found
+    def _member_records(self, mesh: _Mesh, keys: tuple[NodeKey, ...]) -> LookupResult:
+        records = _address_records(mesh.addresses(keys))
+        descriptions = [text.encode() for key in keys if (text := mesh.index.members[key].record.profile.description)]
         if descriptions:
             records["TXT"] = tuple(Texts(_strings(text)) for text in dict.fromkeys(descriptions))
-        return Found(self.apex, records=records)
+        return LookupResult(self.apex, records=records)
 
-    def _service(
+    def _service_records(
         self, mesh: _Mesh, keys: tuple[NodeKey, ...], service: str, protocol: str, kinds: tuple[str, ...]
-    ) -> Found:
+    ) -> LookupResult:
         index = mesh.index
         services: list[tuple[NodeKey, Service]] = [
             (key, each)
@@ -321,15 +323,15 @@ class Zone:
             if (service, protocol) == (f"_{each.name}", f"_{each.protocol}")
         ]
         if not services:
-            return Found(self.apex, exists=False)
-        targets = {key: (index.canonical(key), self._label(mesh), *self.apex) for key, _ in services}
+            return LookupResult(self.apex, exists=False)
+        targets = {key: (index.canonical(key), self._mesh_label(mesh), *self.apex) for key, _ in services}
         records: dict[str, tuple[Data, ...]] = {
-            "SRV": tuple(Server(each.port, targets[key]) for key, each in services),
+            "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
             # A service without texts has one empty text (RFC 6763, 6.1).
             "TXT": tuple(dict.fromkeys(Texts(tuple(t.encode() for t in each.text) or (b"",)) for _, each in services)),
         }
         additional = {target: index.members[key].address for key, target in targets.items()}
-        return Found(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
+        return LookupResult(self.apex, records={kind: records[kind] for kind in kinds}, additional=additional)
 
     def _mesh_called(self, label: str) -> _Mesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
@@ -339,34 +341,35 @@ class Zone:
         called = [mesh for mesh in self._started.values() if mesh.name == label]
         return called[0] if len(called) == 1 else None
 
-    def _label(self, mesh: _Mesh) -> str:
+    def _mesh_label(self, mesh: _Mesh) -> str:
         """A label that leads only to this mesh."""
         return mesh.name if self._mesh_called(mesh.name) is mesh else mesh.id
 
     # Reverse look-ups.
 
-    def _reverse(self, name: Name) -> Found | None:
+    def _reverse(self, name: Name) -> LookupResult | None:
         digits = "".join(reversed(name))
-        apex = (*name[-_PREFIX:], *_REVERSE)
+        apex = (*name[-_PREFIX_LABELS:], *_REVERSE)
         mesh = next((mesh for mesh in self._started.values() if reverse_zone(overlay_prefix(mesh.id)) == apex), None)
         if mesh is None:
             return None
-        if len(name) == _PREFIX:
-            return Found(apex, records={"NS": (Target(self.server),)})
+        if len(name) == _PREFIX_LABELS:
+            return LookupResult(apex, records={"NS": (Target(self.server),)})
         index = mesh.index
-        if len(name) > _ADDRESS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
-            return Found(apex, exists=False)
-        missing_bits = 4 * (_ADDRESS - len(name))
+        if len(name) > _ADDRESS_LABELS or not all(len(label) == 1 and label in "0123456789abcdef" for label in name):
+            return LookupResult(apex, exists=False)
+        missing_bits = 4 * (_ADDRESS_LABELS - len(name))
         if missing_bits:
-            begin = int(digits, 16)
-            held = (member.address for member in index.members.table.values())
-            return Found(apex, any(int(each) >> missing_bits == begin for each in (*held, *index.static_clients)))
+            # A part of an address has no records, but exists if any address begins with it.
+            beginning = int(digits, 16)
+            addresses = (*(member.address for member in index.members.table.values()), *index.static_clients)
+            return LookupResult(apex, exists=any(int(each) >> missing_bits == beginning for each in addresses))
         address = IPv6Address(int(digits, 16))
         key = index.members.at(address)
-        best = (index.canonical(key),) if key is not None else index.static_client_labels(address)
-        if not best:
-            return Found(apex, exists=False)
-        return Found(apex, records={"PTR": (Target((*best, self._label(mesh), *self.apex)),)})
+        labels = (index.canonical(key),) if key is not None else index.static_client_labels(address)
+        if not labels:
+            return LookupResult(apex, exists=False)
+        return LookupResult(apex, records={"PTR": (Target((*labels, self._mesh_label(mesh), *self.apex)),)})
 
 
 def reverse_name(address: IPv6Address) -> Name:
@@ -377,8 +380,16 @@ def reverse_name(address: IPv6Address) -> Name:
 @lru_cache(maxsize=64)
 def reverse_zone(prefix: IPv6Network) -> Name:
     """The zone of a mesh's /64 in `ip6.arpa`."""
-    return reverse_name(prefix.network_address)[_ADDRESS - _PREFIX :]
+    return reverse_name(prefix.network_address)[_ADDRESS_LABELS - _PREFIX_LABELS :]
+
+
+def _address_records(addresses: tuple[IPv4Address | IPv6Address, ...]) -> dict[str, tuple[Data, ...]]:
+    records: dict[str, tuple[Data, ...]] = {
+        "AAAA": tuple(address for address in addresses if address.version == 6),
+        "A": tuple(address for address in addresses if address.version == 4),
+    }
+    return {kind: data for kind, data in records.items() if data}
 
 
 def _strings(text: bytes) -> tuple[bytes, ...]:
-    return tuple(text[at : at + _STRING] for at in range(0, len(text), _STRING))
+    return tuple(text[at : at + _MAX_TXT_STRING] for at in range(0, len(text), _MAX_TXT_STRING))

@@ -11,9 +11,10 @@ from ipaddress import IPv4Address, IPv6Address
 
 import pytest
 
-from smeg.edges.serving.dns_server import IDLE, MAX_CONNECTIONS, MAX_QUERY, DnsServer
+from smeg.edges.serving.dns_server import IDLE_TIMEOUT, MAX_CONNECTIONS, MAX_QUERY, DnsServer
 from smeg.edges.serving.tcp_server import MAX_UNSENT, Address
 from smeg.errors import LocalError
+from smeg.schedule import Schedule
 from tests.nodes import wait_for
 
 HERE = IPv6Address("::1")
@@ -44,6 +45,12 @@ class Bench:
     def serve(self) -> None:
         if select.select([self.server.descriptor], [], [], 0)[0]:
             self.server.serve(doubled, self.may_ask, self.now)
+
+    def act(self) -> float | None:
+        """Let the server do what is due. Returns its next deadline."""
+        schedule = Schedule(self.now)
+        self.server.act(schedule)
+        return schedule.deadline
 
     def connections(self) -> int:
         self.serve()
@@ -128,14 +135,14 @@ def test_a_connection_that_is_done_is_closed_after_its_answer() -> None:
         tcp.shutdown(socket.SHUT_WR)
         assert made.receive(tcp) == framed(b"tcp lastlast")
         assert made.receive(tcp) == b""
-        assert made.server.next_deadline() is None
+        assert made.act() is None
 
 
-@pytest.mark.parametrize("said", [framed(b"silence"), (MAX_QUERY + 1).to_bytes(2, "big")])
-def test_a_malformed_query_ends_a_tcp_connection_and_gets_no_answer_by_udp(said: bytes) -> None:
+@pytest.mark.parametrize("data", [framed(b"silence"), (MAX_QUERY + 1).to_bytes(2, "big")])
+def test_a_malformed_query_ends_a_tcp_connection_and_gets_no_answer_by_udp(data: bytes) -> None:
     with bench() as made:
         tcp, udp = made.tcp(), made.udp()
-        tcp.send(said)
+        tcp.send(data)
         assert made.receive(tcp) == b""
         udp.send(b"silence")
         udp.send(b"a")
@@ -159,13 +166,13 @@ def test_a_connection_that_brings_no_query_for_some_time_ends() -> None:
     with bench() as made:
         slow, fast = made.tcp(), made.tcp()
         wait_for("both are accepted", lambda: made.connections() == 2, 10)
-        assert made.server.next_deadline() == IDLE
-        made.now = IDLE - 1
+        assert made.act() == IDLE_TIMEOUT
+        made.now = IDLE_TIMEOUT - 1
         slow.send(b"\0")
         fast.send(framed(b"a"))
         assert made.receive(fast) == framed(b"tcp aa")
-        made.now = IDLE
-        made.server.tick(made.now)
+        made.now = IDLE_TIMEOUT
+        made.act()
         assert made.receive(slow) == b""
         fast.send(framed(b"b"))
         assert made.receive(fast) == framed(b"tcp bb")
@@ -206,7 +213,7 @@ def test_a_client_that_does_not_read_is_not_read_and_its_buffer_is_bounded() -> 
         assert got[: len(answer)] == answer[: len(got)]
 
 
-def test_a_port_that_is_taken_is_said_to_be() -> None:
+def test_a_port_that_is_taken_is_reported() -> None:
     with bench() as made, pytest.raises(LocalError) as caught:
         DnsServer(HERE, made.server.port)
     assert caught.value.problem.code == "dns-unusable"

@@ -7,13 +7,18 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 
 import pytest
 
-from smeg.edges.system.resolved import CHECK_EVERY, TIMEOUT, ResolvedLinks, is_asked
+from smeg.edges.system.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_asked
 from smeg.errors import Problem
+from smeg.schedule import Schedule
 from tests.nodes import wait_for
+
+SERVER = "[::1]:51753"
 
 
 @pytest.fixture
@@ -29,30 +34,47 @@ def write(folder: Path, *lines: str) -> None:
     program.chmod(0o755)
 
 
-@pytest.fixture
-def links(folder: Path) -> Iterator[ResolvedLinks]:
-    """One interface that is not registered yet at a running systemd-resolved."""
+@contextmanager
+def running_resolved(folder: Path) -> Iterator[None]:
+    """Listens as systemd-resolved does. The socket file remains afterwards."""
+    (folder / "socket").unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX) as resolved:
         resolved.bind(str(folder / "socket"))
         resolved.listen()
-        made = ResolvedLinks(folder / "socket")
-        made.add("a2", "lo", ("home.smeg", "d.f.ip6.arpa", "._short.smeg"))
-        yield made
-        made.close()
+        yield
 
 
-def register(links: ResolvedLinks) -> tuple[Problem, ...]:
+@pytest.fixture
+def links(folder: Path) -> Iterator[ResolvedLinks]:
+    """One interface that is not registered yet."""
+    made = ResolvedLinks(folder / "socket")
+    made.add("a2", "lo", ("home.smeg", "d.f.ip6.arpa", "._short.smeg"))
+    yield made
+    made.close()
+
+
+def register(links: ResolvedLinks, now: float = 0.0) -> tuple[Problem, ...]:
+    """Run the registration that is due to its end."""
+
     def has_ended() -> bool:
-        links.poll_registration("[::1]:51753", 0.0)
-        return links.next_deadline(0.0) == CHECK_EVERY
+        schedule = Schedule(now)
+        links.register(SERVER, schedule)
+        assert schedule.acted or schedule.deadline in (now + POLL_EVERY, now + CHECK_EVERY)
+        return schedule.deadline == now + CHECK_EVERY
 
     wait_for("the registration ends", has_ended, 20)
     return links.problems
 
 
+def registrations(folder: Path) -> int:
+    calls = folder / "calls"
+    return calls.read_text().count("dns lo") if calls.exists() else 0
+
+
 def test_the_server_and_its_domains_are_registered(folder: Path, links: ResolvedLinks) -> None:
     write(folder)
-    assert register(links) == ()
+    with running_resolved(folder):
+        assert register(links) == ()
     assert (folder / "calls").read_text().splitlines() == [
         "dns lo [::1]:51753",
         "domain lo ~home.smeg ~d.f.ip6.arpa _short.smeg",
@@ -63,7 +85,8 @@ def test_the_server_and_its_domains_are_registered(folder: Path, links: Resolved
 
 def test_a_refusal_ends_the_registration_and_is_reported_in_one_line(folder: Path, links: ResolvedLinks) -> None:
     write(folder, 'printf "Failed\\n\\033[1m to do it" >&2', "exit 1")
-    (problem,) = register(links)
+    with running_resolved(folder):
+        (problem,) = register(links)
     assert problem.code == "resolved-untold"
     assert problem.message.endswith(": Failed [1m to do it")
     assert len((folder / "calls").read_text().splitlines()) == 1
@@ -71,9 +94,10 @@ def test_a_refusal_ends_the_registration_and_is_reported_in_one_line(folder: Pat
 
 def test_a_program_that_hangs_is_ended(folder: Path, links: ResolvedLinks) -> None:
     write(folder, "exec sleep 600")
-    assert links.poll_registration("[::1]:51753", 0.0) is None
-    assert links.poll_registration("[::1]:51753", TIMEOUT - 1) is None
-    problem = links.poll_registration("[::1]:51753", TIMEOUT)
+    with running_resolved(folder):
+        assert links.register(SERVER, Schedule(0.0)) is None
+        assert links.register(SERVER, Schedule(TIMEOUT - 1)) is None
+        problem = links.register(SERVER, Schedule(TIMEOUT))
     assert problem is not None
     assert "did not end" in problem.message
 
@@ -81,61 +105,33 @@ def test_a_program_that_hangs_is_ended(folder: Path, links: ResolvedLinks) -> No
 def test_a_program_that_cannot_be_run_is_reported(folder: Path, links: ResolvedLinks) -> None:
     write(folder)
     (folder / "resolvectl").write_text("#!/nowhere/sh\n")
-    (problem,) = register(links)
+    with running_resolved(folder):
+        (problem,) = register(links)
     assert "No such file" in problem.message
 
 
-def test_it_is_told_again_when_it_has_begun_anew_and_not_while_its_folder_alone_is_there(folder: Path) -> None:
-    write(folder)
-    calls, path, now = folder / "calls", folder / "socket", 0.0
-    links = ResolvedLinks(path)
-    links.add("a2", "lo", ("smeg",))
-
-    def told() -> int:
-        """How often systemd-resolved has been configured so far, after enough time for it to happen."""
-        nonlocal now
-        now += CHECK_EVERY
-        assert links.poll_registration("[::1]:51753", now) is None
-        while (links.next_deadline(now) or 0.0) < now + 1:
-            assert links.poll_registration("[::1]:51753", now) is None
-        return calls.read_text().count("dns lo") if calls.exists() else 0
-
-    assert told() == 0
-    for beginning in (1, 2):
-        with socket.socket(socket.AF_UNIX) as resolved:
-            resolved.bind(str(path))
-            resolved.listen()
-            assert [told(), told()] == [beginning, beginning]
-        assert told() == beginning
-        path.unlink()
-    links.close()
+@pytest.mark.parametrize("status", [0, 1], ids=["accepted", "refused"])
+def test_each_start_of_resolved_gets_one_registration(folder: Path, links: ResolvedLinks, status: int) -> None:
+    """systemd-resolved may refuse because it is ending. So after a refusal, too, its next start is configured."""
+    write(folder, f"exit {status}")
+    times = count(0.0, CHECK_EVERY)
+    assert register(links, next(times)) == ()
+    assert registrations(folder) == 0
+    for start in (1, 2):
+        with running_resolved(folder):
+            for _ in range(2):
+                assert len(register(links, next(times))) == status
+                assert registrations(folder) == start
+        assert register(links, next(times)) == ()
+        assert registrations(folder) == start
 
 
-def test_a_resolved_that_refused_is_not_retried_soon_but_its_successor_is_configured(folder: Path) -> None:
-    """systemd-resolved may refuse because it is ending at that moment. So the next one that starts has to be
-    configured."""
-    write(folder, "exit 1")
-    path = folder / "socket"
-    links = ResolvedLinks(path)
-    links.add("a2", "lo", ("smeg",))
-    for now in (0.0, 2 * CHECK_EVERY):
-        with socket.socket(socket.AF_UNIX) as resolved:
-            resolved.bind(str(path))
-            resolved.listen()
-            wait_for("it refuses", lambda now=now: links.poll_registration("[::1]:51753", now) is not None, 20)  # type: ignore[misc]
-            assert links.next_deadline(now) == now + CHECK_EVERY
-        path.unlink()
-    links.close()
-
-
-def test_it_is_asked_where_it_keeps_the_configuration_of_the_host_and_runs(folder: Path) -> None:
+def test_programs_use_resolved_if_it_runs_and_resolv_conf_links_to_its_stub(folder: Path) -> None:
     write(folder)
     path, configuration = folder / "socket", folder / "resolv.conf"
     configuration.symlink_to("stub-resolv.conf")
     assert not is_asked(configuration, path)
-    with socket.socket(socket.AF_UNIX) as resolved:
-        resolved.bind(str(path))
-        resolved.listen()
+    with running_resolved(folder):
         assert is_asked(configuration, path)
         configuration.unlink()
         assert not is_asked(configuration, path)

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.profile import BLANK, NodeProfile, Service
-from smeg.names.dns_messages import BURST, LARGEST, MAX_CACHED, SMALLEST, TTL, UNCACHED_COST, Responder
+from smeg.names.dns_messages import BURST, DEFAULT_UDP_SIZE, MAX_CACHED, MAX_UDP_SIZE, TTL, UNCACHED_COST, Responder
 from smeg.names.zone import Name, reverse_name
 from tests.builders import QUICK
 from tests.names.named_meshes import alias, labels, members, show, zone_of
@@ -75,7 +75,7 @@ def test_an_answer_is_well_formed_fits_and_agrees_with_the_zone(query: dns.messa
     response = ask(query, tcp)
     assert response.question[0].name.labels == name.labels, "spelled as it was asked"
     size = len(response.to_wire())
-    assert tcp or size <= min(max(SMALLEST, query.payload), LARGEST)
+    assert tcp or size <= min(max(DEFAULT_UDP_SIZE, query.payload), MAX_UDP_SIZE)
     assert bool(query.edns >= 0) == (response.edns >= 0)
     assert not response.flags & dns.flags.RA
     found = ZONE.find(plain(name))
@@ -101,7 +101,7 @@ def test_an_answer_is_well_formed_fits_and_agrees_with_the_zone(query: dns.messa
 
 @QUICK
 @given(st.binary(max_size=80) | st.binary(min_size=12, max_size=40).map(lambda raw: raw[:2] + b"\0\0\0\1" + raw[6:]))
-def test_of_any_bytes_comes_a_message_of_the_same_id_or_nothing(raw: bytes) -> None:
+def test_any_bytes_get_a_response_with_the_same_id_or_none(raw: bytes) -> None:
     for tcp in (False, True):
         answer = Responder(ZONE).answer(raw, tcp, 0.0)
         if len(raw) < 12 or raw[2] & 0x80:
@@ -109,18 +109,18 @@ def test_of_any_bytes_comes_a_message_of_the_same_id_or_nothing(raw: bytes) -> N
         else:
             assert answer is not None
             assert answer[:2] == raw[:2]
-            assert answer[2] & 0x80, "what it says is no query, so nobody answers it again"
+            assert answer[2] & 0x80, "it is marked as a response, so no server answers it"
 
 
 @QUICK
 @given(queries(), st.integers(0, 300), st.integers(0, 255))
-def test_a_damaged_query_gets_an_answer_all_the_same(query: dns.message.Message, at: int, value: int) -> None:
+def test_a_damaged_query_still_gets_an_answer(query: dns.message.Message, at: int, value: int) -> None:
     raw = bytearray(query.to_wire())
     raw[at % len(raw)] = value
     answer = Responder(ZONE).answer(bytes(raw), False, 0.0)
     assert (answer is None) == bool(raw[2] & 0x80)
     if answer is not None:
-        assert len(answer) <= LARGEST
+        assert len(answer) <= MAX_UDP_SIZE
         dns.message.from_wire(answer, raise_on_truncation=False)
 
 
@@ -133,7 +133,7 @@ def test_a_cached_answer_equals_a_fresh_one(asked: list[dns.message.Message]) ->
         assert responder.answer(raw, False, 0.0) == Responder(ZONE).answer(raw, False, 0.0)
 
 
-def test_nothing_is_remembered_that_has_changed() -> None:
+def test_a_change_of_the_zone_clears_the_cache() -> None:
     zone = zone_of(members([("a", BLANK)]))
     responder = Responder(zone)
     assert ask(question("b.home.smeg"), responder=responder).rcode() == dns.rcode.NXDOMAIN
@@ -159,6 +159,15 @@ def test_a_service_comes_with_the_address_of_its_node() -> None:
     assert ask(question("web.home.smeg", "TXT")).answer[0][0].strings == (b"the site",)
 
 
+def test_a_short_name_is_an_alias_of_the_full_name() -> None:
+    zone = zone_of(EVERYBODY)
+    zone.set_short_names(frozenset({"web"}))
+    cname, addresses = ask(question("web._short.smeg"), responder=Responder(zone)).answer
+    assert cname[0].target.to_text() == "web.home.smeg."
+    assert addresses == ask(question("web.home.smeg")).answer[0]
+    assert ask(question("db._short.smeg"), responder=Responder(zone)).rcode() == dns.rcode.NXDOMAIN
+
+
 def test_the_name_of_an_address_is_its_alias() -> None:
     one = next(each for each in EVERYBODY.values() if each.record.profile.alias == "db")
     response = ask(question(".".join(reverse_name(one.address)), "PTR"))
@@ -179,7 +188,7 @@ def test_an_answer_that_does_not_fit_is_truncated_by_udp_and_whole_by_tcp() -> N
     assert not cut.answer
     assert len(ask(question(name, "SRV"), tcp=True, responder=long).answer[0]) == 16
     whole = ask(question(name, "SRV", payload=4096), responder=long)
-    assert len(whole.to_wire()) <= LARGEST
+    assert len(whole.to_wire()) <= MAX_UDP_SIZE
     assert not ask(question("n.home.smeg", "TXT"), responder=responder).flags & dns.flags.TC
 
 

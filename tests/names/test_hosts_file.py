@@ -14,9 +14,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.system.hosts_file import PATIENCE, HostsFile
+from smeg.edges.system.hosts_file import BUSY_TIMEOUT, HostsFile
 from smeg.errors import LocalError
-from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without
+from smeg.names.hosts_file import BEGIN, END, HostEntry, with_names, without_addresses_in
 from tests.nodes import make_world
 
 ONE, TWO, LEFT = IPv6Address("fd00::1"), IPv6Address("fd00::2"), IPv6Address("fd01::1")
@@ -138,8 +138,8 @@ def test_a_short_name_is_nobody_elses() -> None:
 
 def test_addresses_of_a_mesh_that_lead_elsewhere_on_this_host_are_left_out() -> None:
     given: list[HostEntry] = [("web", "home", (ONE, FOUR))]
-    assert without([IPv4Network("10.98.0.0/16")], given) == [("web", "home", (ONE,))]
-    assert without([], given) == given
+    assert without_addresses_in([IPv4Network("10.98.0.0/16")], given) == [("web", "home", (ONE,))]
+    assert without_addresses_in([], given) == given
 
 
 def write(file: HostsFile, names: list[HostEntry], now: float = 0.0, last: bool = False) -> bool:
@@ -152,10 +152,10 @@ def test_the_file_is_changed_in_place_also_through_a_link(tmp_path: Path) -> Non
     link.symlink_to(path)
     inode = path.stat().st_ino
     file = HostsFile(str(link))
-    for those in ([("web", "home", (ONE, TWO))], [("db", "home", (ONE,))], []):
-        assert write(file, those)
+    for entries in ([("web", "home", (ONE, TWO))], [("db", "home", (ONE,))], []):
+        assert write(file, entries)
         assert path.read_text().startswith(DEBIAN)
-        assert (b"smeg-node" in path.read_bytes()) == bool(those)
+        assert (b"smeg-node" in path.read_bytes()) == bool(entries)
     assert (path.read_text(), path.stat().st_ino) == (DEBIAN, inode)
     with pytest.raises(LocalError, match="hostsFile"):
         write(HostsFile(str(tmp_path / "none")), [])
@@ -167,8 +167,8 @@ def test_writing_waits_a_limited_time_for_a_program_that_has_the_file_open(tmp_p
     file = HostsFile(str(path))
     with path.open("a"):
         assert not write(file, [("web", "home", (ONE,))])
-        assert not write(file, [("web", "home", (ONE,))], PATIENCE - 1)
-        assert write(file, [("web", "home", (ONE,))], PATIENCE)
+        assert not write(file, [("web", "home", (ONE,))], BUSY_TIMEOUT - 1)
+        assert write(file, [("web", "home", (ONE,))], BUSY_TIMEOUT)
     with path.open("a"):
         assert write(HostsFile(str(path)), [], last=True)
     assert path.read_text() == DEBIAN
@@ -204,7 +204,7 @@ def test_a_file_that_was_replaced_under_systemd_is_called_that() -> None:
 
 
 def test_on_a_full_disk_nothing_of_others_is_lost() -> None:
-    """The write would add names of members, and remove an old name in the line before those of others."""
+    """The write would add names of members, and remove an old name in the line before entries of others."""
     write = """
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -224,5 +224,5 @@ except Exception as error:
     with make_world() as world:
         host = world.host("one")
         host.run(["sh", "-ec", "mkdir disk; mount -t tmpfs -o size=64k none disk"])
-        said = host.run([sys.executable, "-c", write]).stdout
-    assert "No space left on device True" in said
+        output = host.run([sys.executable, "-c", write]).stdout
+    assert "No space left on device True" in output

@@ -15,8 +15,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.documents.records import Member
 from smeg.model.members import Members
-from smeg.names.index import MOST, MeshNames
-from smeg.names.zone import Name, Server, Target, Texts, Zone, reverse_name
+from smeg.names.index import MAX_MEMBERS, MeshNames
+from smeg.names.zone import Name, ServiceLocation, Target, Texts, Zone, reverse_name
 from tests.builders import QUICK, WALL, MadeMesh
 from tests.names.named_meshes import HOME, SERVER, alias, id_of, labels, members, show, zone_of
 
@@ -26,14 +26,14 @@ advertised = st.lists(st.sampled_from([WEB, Service("http", 81, "udp"), Service(
 
 
 @st.composite
-def cards(draw: st.DrawFn) -> NodeProfile:
+def profiles(draw: st.DrawFn) -> NodeProfile:
     profile = NodeProfile(draw(st.sampled_from(["", "", "a", "b", "d"])), draw(st.sampled_from(["", "what it is"])))
     for service in draw(advertised):
         profile = profile.with_service(service)
     return profile
 
 
-known = st.lists(st.tuples(few, cards()), min_size=1, max_size=6).map(members)
+known = st.lists(st.tuples(few, profiles()), min_size=1, max_size=6).map(members)
 
 
 @st.composite
@@ -49,7 +49,7 @@ def addresses(zone: Zone, text: str) -> list[IPv6Address]:
     return list(found.records.get("AAAA", ()))  # type: ignore[arg-type]
 
 
-def meant(everybody: Members, dead: frozenset[NodeKey], label: str) -> list[IPv6Address]:
+def expected_addresses(everybody: Members, dead: frozenset[NodeKey], label: str) -> list[IPv6Address]:
     """The addresses that a label should lead to, by a second implementation of the rules."""
     if own := [one for one in everybody.values() if id_of(one) == label]:
         return [own[0].address]
@@ -67,7 +67,7 @@ def test_a_label_means_an_id_then_an_alias_then_a_name_and_of_several_the_living
     everybody, dead = mesh
     zone = zone_of(everybody, dead)
     for label in ("a", "b", "c", "d", "ns", "_tcp", "e", "Not a label", *map(id_of, everybody.values())):
-        expected = meant(everybody, dead, label)
+        expected = expected_addresses(everybody, dead, label)
         for mesh_label in ("home", HOME.id):
             assert addresses(zone, f"{label}.{mesh_label}.smeg") == expected
 
@@ -126,36 +126,36 @@ def test_services_are_where_their_nodes_are_and_the_mesh_lists_those_of_the_livi
     everybody, dead = mesh
     zone = zone_of(everybody, dead)
 
-    def having(place: tuple[str, str]) -> list[Member]:
+    def having(service: tuple[str, str]) -> list[Member]:
         return [
             one
             for one in everybody.values()
-            if any(each.name_and_protocol == place for each in one.record.profile.services)
+            if any(each.name_and_protocol == service for each in one.record.profile.services)
         ]
 
     for name, protocol in (("http", "tcp"), ("http", "udp"), ("ssh", "tcp")):
         found = zone.find(labels(f"_{name}._{protocol}.home.smeg"))
         assert found is not None
-        advertising = having((name, protocol))
-        advertising = [one for one in advertising if one.key not in dead] or advertising
-        assert found.exists == bool(advertising)
-        assert sorted(found.additional.values()) == sorted(one.address for one in advertising)
+        offering = having((name, protocol))
+        offering = [one for one in offering if one.key not in dead] or offering
+        assert found.exists == bool(offering)
+        assert sorted(found.additional.values()) == sorted(one.address for one in offering)
         for server in found.records.get("SRV", ()):
-            assert isinstance(server, Server)
+            assert isinstance(server, ServiceLocation)
             assert addresses(zone, ".".join(server.target)) == [found.additional[server.target]]
     for one in everybody.values():
         for service in one.record.profile.services:
             found = zone.find(labels(f"_{service.name}._{service.protocol}.{id_of(one)}.home.smeg"))
             assert found is not None
-            assert [each.port for each in found.records["SRV"] if isinstance(each, Server)] == [service.port]
+            assert [each.port for each in found.records["SRV"] if isinstance(each, ServiceLocation)] == [service.port]
             expected = tuple(text.encode() for text in service.text) or (b"",)
             assert found.records["TXT"] == (Texts(expected),)
 
 
 def test_of_thousands_who_share_a_name_the_first_few_are_answered() -> None:
-    everybody = members([("node", BLANK)] * (MOST + 4))
+    everybody = members([("node", BLANK)] * (MAX_MEMBERS + 4))
     keys = list(everybody)
-    assert addresses(zone_of(everybody), "node.home.smeg") == [everybody[key].address for key in keys[:MOST]]
+    assert addresses(zone_of(everybody), "node.home.smeg") == [everybody[key].address for key in keys[:MAX_MEMBERS]]
     zone = zone_of(everybody, keys[1:])
     assert addresses(zone, "node.home.smeg") == [everybody[keys[0]].address]
 
@@ -196,7 +196,7 @@ def test_a_name_outside_the_zone_is_not_answered(text: str) -> None:
     assert zone_of(members([("a", BLANK)])).find(labels(text) if text else ()) is None
 
 
-def test_an_address_of_another_prefix_is_somebody_elses_and_one_of_nobody_does_not_exist() -> None:
+def test_an_address_outside_the_mesh_is_refused_and_an_unused_one_does_not_exist() -> None:
     everybody = members([("a", BLANK)])
     zone = zone_of(everybody)
     address = next(iter(everybody.values())).address
@@ -236,7 +236,7 @@ def test_a_mesh_counts_once_it_has_started_and_no_more_when_it_has_stopped() -> 
     assert zone.find(reverse_name(next(iter(everybody.values())).address)) is None
 
 
-def test_a_second_mesh_of_one_name_takes_nothing_from_the_first_unsaid_both_have_their_ids() -> None:
+def test_two_meshes_with_the_same_name_are_found_only_by_their_ids() -> None:
     other = MadeMesh("another home")
     zone = zone_of(members([("a", BLANK)]))
     show(zone, members([("a", BLANK)], other.label), (), other)
@@ -259,7 +259,7 @@ def test_a_mesh_called_as_another_ones_id_takes_nothing_from_it() -> None:
     assert address in overlay_prefix(HOME.id)
 
 
-def test_an_index_that_learns_nothing_new_says_so() -> None:
+def test_an_index_reports_whether_the_members_have_changed() -> None:
     index, everybody = MeshNames(), members([("a", alias("b"))])
     assert index.take(everybody)
     assert not index.take(Members.of(everybody))

@@ -16,13 +16,13 @@ from smeg.errors import LocalError
 
 MAX_CONNECTIONS = 64
 """TCP connections. One more ends the one that has been quiet for the longest."""
-IDLE = 10.0
+IDLE_TIMEOUT = 10.0
 """seconds within which a complete query has to arrive on a connection."""
 MAX_QUERY = 4096
 """bytes."""
 UDP_BATCH = 64
-"""queries that are answered at once."""
-_PORTS_TRIED = 8
+"""queries that are answered in one call of `serve`."""
+_PORT_ATTEMPTS = 8
 
 Answer = Callable[[bytes, bool, float], bytes | None]
 """Takes a query, whether it came by TCP, and the time. Returns the answer, or None."""
@@ -34,11 +34,11 @@ class DnsServer(TcpServer):
     def __init__(self, address: Address, port: int) -> None:
         self.address = address
         # The UDP port that the kernel chooses may be in use for TCP.
-        for attempts_left in reversed(range(1 if port else _PORTS_TRIED)):
+        for attempts_left in reversed(range(1 if port else _PORT_ATTEMPTS)):
             self._udp = socket.socket(family_of(address), socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
             try:
                 self._udp.bind((str(address), port))
-                super().__init__(address, self._udp.getsockname()[1], MAX_CONNECTIONS, IDLE)
+                super().__init__(address, self._udp.getsockname()[1], MAX_CONNECTIONS, IDLE_TIMEOUT)
                 break
             except OSError as error:
                 self._udp.close()
@@ -48,11 +48,9 @@ class DnsServer(TcpServer):
                     raise LocalError("dns-unusable", message, hint) from error
         self._epoll.register(self._udp, select.EPOLLIN)
 
-    def __str__(self) -> str:
-        return self.endpoint
-
     def serve(self, answer: Answer, is_allowed: Callable[[Address], bool], now: float) -> None:
-        """Answer queries that have come. Their number is limited, so that others get their turn."""
+        """Answer the queries that have arrived. Their number is limited, so that the actor's other messages get their
+        turn."""
         self._answer_udp(answer, is_allowed, now)
         self._poll(lambda connection: _answer_tcp(connection, answer, now), is_allowed, now)
 
@@ -83,7 +81,7 @@ def _answer_tcp(connection: Connection, answer: Answer, now: float) -> None:
             return
         response = answer(bytes(unread[2 : 2 + size]), True, now) if size <= MAX_QUERY else None
         if response is None:
-            # This is not a query, or there is no time to answer it. The connection ends, because with TCP the client
+            # This is not a query, or the rate limit is exceeded. The connection ends, because with TCP the client
             # would wait for an answer.
             connection.ended = True
             return

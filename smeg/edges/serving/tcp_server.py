@@ -1,5 +1,5 @@
-"""Accepts TCP connections and moves their bytes, without ever waiting. The servers of DNS and metrics interpret
-them."""
+"""Accepts TCP connections and moves their bytes, without ever blocking. The DNS and metrics servers interpret the
+bytes."""
 
 from __future__ import annotations
 
@@ -14,10 +14,9 @@ from smeg.schedule import Schedule
 MAX_UNSENT = 64 * 1024
 """bytes that a client has not read yet. Above this number no more of its requests are read."""
 READ_SIZE = 1024
-"""bytes that are read from a connection at once. The answers to the requests in them are all that a connection may hold
-beyond `MAX_UNSENT`."""
+"""bytes per read. A connection exceeds `MAX_UNSENT` only by the answers to the requests in one read."""
 ACCEPT_BATCH = 64
-"""new connections that are accepted at once."""
+"""new connections that are accepted in a row."""
 ACCEPT_PAUSE = 1.0
 """seconds without new connections after the file descriptors ran out."""
 _BACKLOG = 64

@@ -20,7 +20,7 @@ from smeg.names.hosts_file import HostEntry, MeshZones, with_names
 
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
-PATIENCE = 10.0
+BUSY_TIMEOUT = 10.0
 """seconds to wait for programs that have the file open. Some only read it, but keep it open for long."""
 _PAGE = 4096
 
@@ -39,7 +39,7 @@ class HostsFile:
         self,
         names: Iterable[HostEntry],
         meshes: MeshZones,
-        known: Iterable[str] = (),
+        resolvable: Iterable[str] = (),
         now: float = 0.0,
         last: bool = False,
     ) -> bool:
@@ -49,9 +49,9 @@ class HostsFile:
         even then. `now` is in monotonic seconds. Raises `LocalError`.
         """
         self._meshes.update(meshes)
-        what = (list(names), frozenset(known), os.uname().nodename)
+        inputs = (list(names), frozenset(resolvable), os.uname().nodename)
         try:
-            if self._written == (what, _state(os.stat(self._path))):
+            if self._written == (inputs, _fingerprint(os.stat(self._path))):
                 return True
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
@@ -60,13 +60,13 @@ class HostsFile:
                     self._busy_since = None
                 else:
                     self._busy_since = now if self._busy_since is None else self._busy_since
-                    if now < self._busy_since + PATIENCE and not last:
+                    if now < self._busy_since + BUSY_TIMEOUT and not last:
                         return False
                 if os.fstat(file.fileno()).st_size > _MAX_BYTES:
                     raise OSError(EFBIG, os.strerror(EFBIG))
                 before = file.readall()
-                _change(file.fileno(), before, with_names(before, *what, self._meshes, self._zone))
-                self._written = (what, _state(os.fstat(file.fileno())))
+                _write_difference(file.fileno(), before, with_names(before, *inputs, self._meshes, self._zone))
+                self._written = (inputs, _fingerprint(os.fstat(file.fileno())))
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
             why = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
@@ -74,7 +74,7 @@ class HostsFile:
         return True
 
 
-def _state(found: os.stat_result) -> tuple[int, ...]:
+def _fingerprint(found: os.stat_result) -> tuple[int, ...]:
     """A value that is different after each change of the file."""
     return (found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
 
@@ -93,7 +93,7 @@ def _take_lease(file: FileIO) -> bool:
     return True
 
 
-def _change(file: int, before: bytes, after: bytes) -> None:
+def _write_difference(file: int, before: bytes, after: bytes) -> None:
     """Write only the part of the file that differs."""
     if len(after) > len(before):
         # Write the additional bytes at the end first. If the disk is full, the rest of the file is still untouched.

@@ -1,7 +1,7 @@
 """Registers this node at systemd-resolved as the DNS server for its names, with `resolvectl` and without blocking.
 
 A registration belongs to a mesh interface. resolved loses it when it or the interface ends, and sends no notification.
-So this checks both regularly.
+So both are checked regularly.
 """
 
 from __future__ import annotations
@@ -15,11 +15,10 @@ from pathlib import Path
 
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.errors import Problem
+from smeg.schedule import Schedule
 
-FOLDER = Path("/run/systemd/resolve")
-"""The folder of resolved. It remains when resolved stops."""
-SOCKET = FOLDER / "io.systemd.Resolve"
-"""The socket on which resolved listens."""
+SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
+"""The socket on which resolved listens. The file remains when resolved stops."""
 PROGRAM = "resolvectl"
 
 CHECK_EVERY = 5.0
@@ -35,11 +34,11 @@ Generation = tuple[int, int, int]
 """Identifies one start of an interface and one start of resolved. It differs after each restart."""
 
 
-def has_program() -> bool:
+def _has_program() -> bool:
     return shutil.which(PROGRAM) is not None
 
 
-def listens(path: Path = SOCKET) -> bool:
+def _is_running(path: Path = SOCKET) -> bool:
     """Whether resolved runs."""
     with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
         client.setblocking(False)
@@ -53,7 +52,7 @@ def is_asked(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET
 
     They use it if /etc/resolv.conf is a link to the file that resolved maintains.
     """
-    return configuration.resolve() == path.parent / "stub-resolv.conf" and has_program() and listens(path)
+    return configuration.resolve() == path.parent / "stub-resolv.conf" and _has_program() and _is_running(path)
 
 
 @dataclass(slots=True)
@@ -95,32 +94,31 @@ class ResolvedLinks:
     def remove(self, mesh: str) -> None:
         self._links.pop(mesh, None)
 
-    def poll_registration(self, server: str, now: float) -> Problem | None:
+    def register(self, server: str, schedule: Schedule) -> Problem | None:
         """Continue the running registration, or start the next. `server` is `ADDRESS:PORT`. Returns a problem that has
         just occurred."""
-        failed = None
+        problem = None
         if self._running is not None:
-            registration, link = self._running
-            if not registration.poll(now):
+            commands, link = self._running
+            if not commands.poll(schedule.now):
+                schedule.wake_at(schedule.now + POLL_EVERY)
                 return None
-            failed = link.problem = _failure(link.interface, registration.error) if registration.error else None
-            link.retry_at = now + RETRY_AFTER
-            self._running, self._check_at = None, 0.0
-        if now >= self._check_at:
-            self._check_at = now + CHECK_EVERY
-            self._begin(server, now)
-        return failed
-
-    def next_deadline(self, now: float) -> float | None:
-        if self._running is not None:
-            return now + POLL_EVERY
-        return self._check_at if self._links else None
+            problem = _failure(link.interface, commands.error) if commands.error else None
+            link.problem = problem
+            link.retry_at = schedule.now + RETRY_AFTER
+            self._running = None
+            # Another mesh may need a registration, too.
+            self._check_at = schedule.now
+        if self._links and schedule.is_due(self._check_at):
+            self._check_at = schedule.now + CHECK_EVERY
+            self._start_next(server, schedule.now)
+        return problem
 
     def close(self) -> None:
         if self._running is not None:
             self._running[0].close()
 
-    def _begin(self, server: str, now: float) -> None:
+    def _start_next(self, server: str, now: float) -> None:
         """Start the registration of the first mesh that needs one."""
         for link in self._links.values():
             generation = _generation(link.interface, self._socket)
@@ -158,4 +156,4 @@ def _generation(interface: str, path: Path) -> Generation | None:
         index = socket.if_nametoindex(interface)
     except OSError:
         return None
-    return (index, found.st_ino, found.st_ctime_ns) if listens(path) and has_program() else None
+    return (index, found.st_ino, found.st_ctime_ns) if _is_running(path) and _has_program() else None

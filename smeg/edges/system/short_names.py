@@ -43,18 +43,20 @@ class ShortNames:
         self._pending: set[str] = set()
 
     def taken_names(self, labels: Collection[str], meshes: Collection[Network], now: float) -> frozenset[str]:
-        """The names among `labels` that resolve to an address outside the meshes, as far as the answers have come.
+        """The names among `labels` that resolve to an address outside the meshes. Lookups run in the background.
 
-        A name without an answer counts as one of them if there is a search domain, and does not if there is none.
+        Until its answer has come, a name counts as taken if the host has a search domain.
         """
         configured = ""
         with suppress(OSError):
             configured = self._configuration.read_text(errors="replace")
         if configured != self._configured:
-            self._configured, self._resolved_at, self._retry_at = configured, {}, now
+            self._configured = configured
+            self._resolved_at = {}
+            self._retry_at = now
         domains = search_domains(configured)
-        keep = max(CACHE_TIME, len(labels))
-        due = [label for label in labels if now - self._resolved_at.get(label, -keep) >= keep]
+        cache_time = max(CACHE_TIME, len(labels))
+        due = [label for label in labels if now - self._resolved_at.get(label, -cache_time) >= cache_time]
         if now >= self._retry_at:
             for label in [label for label in due if label not in self._pending][: MAX_LOOKUPS - len(self._pending)]:
                 self._pending.add(label)
@@ -67,7 +69,7 @@ class ShortNames:
     ) -> None:
         """`resolved_at` gets the time of the answer. If the configuration has changed meanwhile, it is no longer in
         use, so the name is looked up again."""
-        found = _leads_elsewhere(label, domains, meshes)
+        found = _resolves_outside(label, domains, meshes)
         if found is None:
             self._retry_at = time.monotonic() + RETRY_AFTER
         else:
@@ -90,7 +92,7 @@ def search_domains(configured: str) -> tuple[str, ...]:
     return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT))
 
 
-def _leads_elsewhere(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) -> bool | None:
+def _resolves_outside(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) -> bool | None:
     """Whether a name resolves to an address outside the meshes. None if the resolver does not answer."""
     answers = [_addresses(f"{label}.{domain}.") for domain in domains]
     # Some resolvers know names without a domain. Others return an error for them, which is ignored.
@@ -104,7 +106,7 @@ def _leads_elsewhere(label: str, domains: tuple[str, ...], meshes: tuple[Network
 def _addresses(name: str) -> tuple[object, ...] | None:
     """The addresses of a name; None if the resolver does not answer."""
     try:
-        # For a `str`, Python would load its IDNA module, and a running daemon must not load any modules.
+        # For a `str`, Python would load its IDNA module now, which an upgrade may have replaced.
         found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
     except socket.gaierror as error:
         return () if error.errno in _NO_SUCH_NAME else None
