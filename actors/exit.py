@@ -1,7 +1,12 @@
 """The actor that connects this host with what lies beyond the meshes: exits to the internet, and shared networks.
 
-`smeg.routing.host_planner` decides what the host needs. This actor sets it up, restores it when another program removes
-it, and reports what does not work.
+1. The routing table chooses the exit and the members that lead to shared networks, and sends `RoutesChanged`.
+2. `HostPlanner` makes a `HostPlan` from these routes and from the settings of `smeg-cli exit` and `smeg-cli share`.
+3. `_check` applies the plan. `ExitGuard` keeps internet traffic inside the tunnel to the exit, `HostIpv4` sets the IPv4
+   addresses and routes, and `HostOffer` forwards and translates for members that use this host.
+4. `_check` runs again when `HostWatch` reports that another program has changed the host, and every `CHECK_EVERY`.
+
+When the exit dies, its route disappears. The guard stays and blocks the traffic, and this actor reports `exit-gone`.
 """
 
 from __future__ import annotations
@@ -15,8 +20,9 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.host_watch import HostWatch
-from smeg.edges.wireguard.exit_guard import OPEN, ExitGuard
-from smeg.edges.wireguard.host_ipv4 import HostIpv4, mesh_interfaces
+from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.wireguard.exit_guard import EXIT_OPEN, ExitGuard
+from smeg.edges.wireguard.host_ipv4 import HostIpv4
 from smeg.edges.wireguard.offer import UNTRANSLATED, HostOffer, remove_unused
 from smeg.errors import LocalError, Problem
 from smeg.model.exits import ExitSwitch
@@ -36,7 +42,7 @@ CHECK_EVERY = 30.0
 PAUSE_FACTOR = 20.0
 """The pause after a check, as a multiple of the time that it took. Other programs may change their rules all the
 time."""
-CODES = (EXIT_GONE, OPEN, UNTRANSLATED, IPV4_CLASH, "packet-filter")
+PROBLEM_CODES = (EXIT_GONE, EXIT_OPEN, UNTRANSLATED, IPV4_CLASH, "packet-filter")
 """The codes of the problems that this actor reports."""
 
 
@@ -63,7 +69,8 @@ class ExitActor(Actor):
         """The plan at the last check, without regard to the host's other networks."""
         self._check_at: float | None = None
         self._paused_until = 0.0
-        self._is_deferred = False
+        self._awaits_meshes = False
+        """Whether the host has mesh interfaces whose routes are not known yet, shortly after the start."""
         self._lift_failed: Problem | None = None
         self._failures: list[Problem] = []
         """The problems that the last check found."""
@@ -79,7 +86,7 @@ class ExitActor(Actor):
                 self._lift_failed = error.problem
                 return [m.Alarm("", error.problem)]
         # An earlier actor may have reported these problems.
-        return [m.AlarmOver("", code) for code in CODES]
+        return [m.AlarmOver("", code) for code in PROBLEM_CODES]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
@@ -103,7 +110,7 @@ class ExitActor(Actor):
             self.emit(self.settle(self.runtime.now()))
         if self._watch is not None:
             self._offer.remove_accept_rules()
-            self._ipv4.forget_gone()
+            self._ipv4.remove_unused_guards()
             remove_unused()
 
     def fail(self, failure: Exception) -> None:
@@ -133,24 +140,26 @@ class ExitActor(Actor):
             self._watch = HostWatch()
             self.address.watch(self._watch.descriptors)
         # The guard comes first, because until then traffic leaves directly.
-        found = [self._guard.keep(plan.guard, plan.attachments) if plan.guard is not None else None, plan.clash]
+        problems = [self._guard.ensure(plan.guard, plan.attachments) if plan.guard is not None else None, plan.clash]
         unknown = mesh_interfaces() - self._planner.interfaces - self._planner.former_interfaces
-        self._is_deferred = now < self._startup_ends and bool(unknown)
-        if self._is_deferred:
+        self._awaits_meshes = now < self._startup_ends and bool(unknown)
+        if self._awaits_meshes:
             # Packets still use the routes and filters of an earlier actor, which are not part of this plan yet.
             self._check_at = self._startup_ends
         else:
-            self._ipv4.keep(plan.attachments, plan.detached)
-            found += self._offer.keep(plan.offered, plan.attachments)
+            self._ipv4.ensure(plan.attachments, plan.detached)
+            problems += self._offer.ensure(plan.offered, plan.attachments)
             ended = self.runtime.now()
             self._paused_until = ended + PAUSE_FACTOR * (ended - now)
             self._check_at = max(ended + CHECK_EVERY, self._paused_until) if is_needed else None
-        self._failures = [problem for problem in found if problem is not None]
+        self._failures = [problem for problem in problems if problem is not None]
 
     def _report(self, schedule: Schedule) -> list[Message]:
         """Report the problems that are new or solved."""
-        problems = {problem.code: problem for problem in self._failures}
-        if blocked := self._planner.blocked():
+        problems: dict[str, Problem] = {}
+        for failure in self._failures:
+            problems.setdefault(failure.code, failure)
+        if blocked := self._planner.blocked_problem():
             if self._planner.last_exit or schedule.now >= self._startup_ends:
                 problems[blocked.code] = blocked
             else:
@@ -162,8 +171,10 @@ class ExitActor(Actor):
     def _reply(self, schedule: Schedule) -> list[Message]:
         """Answer the commands that have changed the settings. By now no packet can bypass an exit, unless the reply
         says so."""
-        failure = self._lift_failed or self._reported.get(OPEN)
-        waits = failure is None and bool(self._waiting) and (self._is_deferred or self._planner.awaits_exit())
+        failure = self._lift_failed or self._reported.get(EXIT_OPEN)
+        if not self._waiting:
+            return []
+        waits = failure is None and (self._awaits_meshes or self._planner.awaits_exit())
         due = [ticket for ticket, timeout in self._waiting.items() if not waits or schedule.is_due(timeout)]
         for ticket in due:
             del self._waiting[ticket]

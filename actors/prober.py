@@ -1,5 +1,8 @@
-"""The actor that tests whether this node still reaches what it offers to members: the targets of `exitProbe`, and the
-networks behind it."""
+"""The actor that tests whether this node still reaches what it offers to members.
+
+It connects to the targets of `exitProbe`, and checks that the host has routes to the networks behind it.
+`smeg.routing.probing` decides when failures count. The routing table then withdraws the advertisements.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,6 @@ from smeg.config.values import PublicEndpoint
 from smeg.core import Message
 from smeg.edges.system.host_routes import reaches
 from smeg.edges.system.tcp_probe import TcpProbe
-from smeg.model.device import MARK
 from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
 from smeg.schedule import Schedule
 
@@ -60,13 +62,15 @@ class ProberActor(Actor):
         if self._probe is not None:
             schedule.wake_at(now + POLL_EVERY)
         elif schedule.is_due(self._probe_at):
-            self._probe = TcpProbe(self._targets, MARK)
-            self._probe_at, self._timeout_at = now + EVERY, now + TIMEOUT
+            self._probe = TcpProbe(self._targets)
+            self._probe_at = now + EVERY
+            self._timeout_at = now + TIMEOUT
         return out
 
     def _check_routes(self, now: float) -> list[Message]:
         """Check whether the host has routes to the networks."""
-        before, changed = self._offered.lost, self._offered.checked(reaches(self._networks), now)
+        before = self._offered.lost
+        changed = self._offered.record(reaches(self._networks), now)
         self._check_at = now + max(EVERY, PAUSE_FACTOR * (self.runtime.now() - now))
         if not changed:
             return []
@@ -80,7 +84,7 @@ class ProberActor(Actor):
     def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:
         probe.close()
         self._probe = None
-        if not self._probing.attempted(probe.reached, now):
+        if not self._probing.record(probe.reached, now):
             return []
         self._version += 1
         reached = self._probing.reached is True

@@ -1,5 +1,13 @@
 """The actor that enforces the rules of this host's meshes: it keeps one table of nftables for each mesh interface.
 
+1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `AuthorityChanged`.
+2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
+3. `known_entities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
+   which ports here. This is repeated when members or annexes change.
+4. `RulesTable.enforce` makes chains and sets of that, and loads them with `nft`. It restores them when `HostWatch`
+   reports that another program has changed nftables.
+5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
+
 A new interface accepts no connection until its rules are in the kernel. A table that an earlier daemon has left stays
 until then.
 """
@@ -35,7 +43,8 @@ PAUSE_AFTER_CHECK = 20.0
 """The least time until the next check, as a multiple of the time that the last one took. Other programs may change
 their rules all the time."""
 PAUSE_AFTER_UPDATE = 5.0
-"""The same between two updates for changed members. Changes that admins have signed do not wait."""
+"""The least time until the next update for changed members, as a multiple of the time that the last one took. Changes
+that admins have signed do not wait."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 Table = RulesTable | DryRunRulesTable
@@ -57,10 +66,10 @@ class _Mesh:
     inputs: object = None
     """The values from which `targets` was computed."""
     targets: Targets = ()
-    state: tuple[int, str] = (0, "")
+    enforced: tuple[int, str] = (0, "")
     """The version of the rules in the table, and the error if they could not be written."""
     reported: tuple[int, str] = (0, "")
-    """The state that the other members know."""
+    """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
     @property
@@ -83,24 +92,26 @@ class RulesActor(Actor):
         self._gossip_port = 0
         self._watch: HostWatch | None = None
         self._check_at: float | None = None
-        self._paused_until = 0.0
+        self._checks_paused_until = 0.0
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.MembersChanged():
-                self._changed(message.mesh).members = message.members
+                self._mark_changed(message.mesh).members = message.members
             case m.AnnexesChanged():
                 mesh = self._mesh(message.mesh)
-                mesh.changed |= not equal_but_for_reports(mesh.annexes, message.annexes)
+                if not equal_but_for_reports(mesh.annexes, message.annexes):
+                    mesh.changed = True
                 mesh.annexes = message.annexes
             case m.AuthorityChanged():
-                mesh = self._changed(message.mesh)
+                mesh = self._mark_changed(message.mesh)
                 if mesh.admin_documents is not message.admin_documents:
-                    mesh.admin_documents, mesh.paused_until = message.admin_documents, 0.0
+                    mesh.admin_documents = message.admin_documents
+                    mesh.paused_until = 0.0
             case m.DeviceReady():
-                self._open(self._changed(message.mesh), message.interface, now)
+                self._open(self._mark_changed(message.mesh), message.interface, now)
             case m.MeshStarted():
-                self._changed(message.mesh).started = True
+                self._mark_changed(message.mesh).started = True
             case m.MeshStopped():
                 stopped = self._meshes.pop(message.mesh, None)
                 if stopped is not None and stopped.table is not None:
@@ -108,7 +119,7 @@ class RulesActor(Actor):
             case m.GossipReady():
                 self._gossip_port = message.port
             case m.Readable() if self._watch is not None and self._watch.has_changed():
-                self._check_at = max(now, self._paused_until)
+                self._check_at = max(now, self._checks_paused_until)
         return []
 
     def close(self) -> None:
@@ -126,20 +137,22 @@ class RulesActor(Actor):
             if mesh.changed and mesh.table is not None and mesh.knows_rules and schedule.is_due(mesh.paused_until):
                 self._update(mesh, mesh.table, schedule.now)
             if schedule.is_due(mesh.report_at):
-                mesh.report_at, mesh.reported = None, mesh.state
-                yield m.RulesEnforced(mesh.id, *mesh.state)
+                mesh.report_at = None
+                mesh.reported = mesh.enforced
+                yield m.RulesEnforced(mesh.id, *mesh.enforced)
 
     def _mesh(self, mesh_id: str) -> _Mesh:
         return self._meshes.setdefault(mesh_id, _Mesh(mesh_id))
 
-    def _changed(self, mesh_id: str) -> _Mesh:
+    def _mark_changed(self, mesh_id: str) -> _Mesh:
         """Mark a mesh for an update, and return it."""
         mesh = self._mesh(mesh_id)
         mesh.changed = True
         return mesh
 
     def _open(self, mesh: _Mesh, interface: str, now: float) -> None:
-        mesh.table, mesh.paused_until = self._open_table(interface), 0.0
+        mesh.table = self._open_table(interface)
+        mesh.paused_until = 0.0
         if not mesh.knows_rules or rules_in(newest(mesh.admin_documents.values())).text is not None:
             mesh.table.block_if_missing()
         if self._watch is None and isinstance(mesh.table, RulesTable):
@@ -152,13 +165,13 @@ class RulesActor(Actor):
         setting = newest(mesh.admin_documents.values()).get(SETTING)
         signed = rules_of(setting)
         if setting is None or signed.text is None:
-            mesh.state = 0, table.enforce(None, self._gossip_port)
+            mesh.enforced = 0, table.enforce(None, self._gossip_port)
         else:
-            mesh.state = setting.version, table.enforce(self._targets(mesh, signed), self._gossip_port)
+            mesh.enforced = setting.version, table.enforce(self._targets(mesh, signed), self._gossip_port)
         ended = self.runtime.now()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
-        self._paused_until = ended + PAUSE_AFTER_CHECK * (ended - now)
-        if mesh.state != mesh.reported and mesh.report_at is None:
+        self._checks_paused_until = ended + PAUSE_AFTER_CHECK * (ended - now)
+        if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.members) / REPORTS_PER_SECOND)
 
     def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:

@@ -20,6 +20,9 @@ from typing import Protocol
 
 from smeg.errors import LocalError, Problem
 
+MESH_ADDRESSES_OPEN = "mesh-addresses-open"
+"""The code of the problem that hosts outside the meshes can reach this host's mesh addresses."""
+
 
 class Mode(StrEnum):
     """The configuration's `forwarding`: how much smegmesh may turn on."""
@@ -53,7 +56,7 @@ class Need:
     """The packets that this node has to forward for others in one mesh."""
 
     between_members: bool
-    """Between members: this node carries clients, or is a bridge into another mesh."""
+    """Between members: this node relays for clients, or is a bridge into another mesh."""
     beyond: bool
     """Between members and the outside: this node advertises networks behind it, or is an exit."""
     behind: tuple[IPv6Network, ...] = ()
@@ -84,16 +87,18 @@ def ensure(switch: Switch, mode: Mode, need: Need, interface: str) -> tuple[Sett
         except LocalError as error:
             problems.append(error.problem)
             setting = None
-    lacking = not_forwarded(need, found, interface)
-    return setting, [*problems, *([lacking] if lacking is not None else [])]
+    remaining = not_forwarded(need, found, interface)
+    if remaining is not None:
+        problems.append(remaining)
+    return setting, problems
 
 
 def missing(mode: Mode, need: Need, found: Forwarding) -> Setting | None:
     """The setting to turn on; None if nothing is missing, or if `mode` does not allow more."""
     if found.host or not (need.between_members or need.beyond) or mode is Mode.NONE:
         return None
-    enough = found.interface is not None and not need.beyond
-    if enough or mode is Mode.MESH:
+    interface_suffices = found.interface is not None and not need.beyond
+    if interface_suffices or mode is Mode.MESH:
         return Setting.INTERFACE if found.interface is False else None
     return Setting.HOST
 
@@ -104,7 +109,7 @@ def not_forwarded(need: Need, found: Forwarding, interface: str) -> Problem | No
         return None
     if not need.beyond and found.interface:
         return None
-    who = "what is behind it and the mesh" if need.beyond else f"members that reach each other through {interface}"
+    between = "what is behind it and the mesh" if need.beyond else f"members that reach each other through {interface}"
     hint = "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1`"
     hint += " (first set net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)"
-    return Problem("no-forwarding", f"this host does not forward IPv6 packets between {who}", hint)
+    return Problem("no-forwarding", f"this host does not forward IPv6 packets between {between}", hint)

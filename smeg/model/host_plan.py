@@ -28,7 +28,7 @@ class Attachment:
     shared: tuple[IPv4Network, ...] = ()
     """The networks that other members share."""
     static_clients: IPv4Network | None = None
-    """Contains the static clients that connect to this host."""
+    """The network of the static clients that connect to this host."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +56,14 @@ class Offered:
     shares: tuple[Share, ...] = ()
     """The IPv4 networks."""
     static_clients: tuple[IPv4Network, ...] = ()
-    """Contain the static clients that reach others over IPv4 through this host."""
+    """The networks of the static clients that reach others over IPv4 through this host."""
     ranges: Mapping[IPv4Network, IPv4Network] = field(default_factory=dict)
     """The shared network that each range stands for."""
+
+    @property
+    def networks(self) -> list[Network]:
+        """The networks of both families."""
+        return [*self.behind, *(share.network for share in self.shares)]
 
 
 @dataclass(frozen=True, slots=True)

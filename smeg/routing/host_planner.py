@@ -32,9 +32,9 @@ class HostPlanner:
         translated = frozenset(network for network, is_translated in shared.ipv6.items() if is_translated)
         behind = policy.behind - {DEFAULT}
         self._offered = Offered(switch.offer is True, behind, translated, shared.ipv4)
-        # `acceptDefaults` is about IPv6 only.
+        # Only `smeg-cli exit use` sends IPv4 through the exit. `acceptDefaults` is about IPv6.
         self._guard = GuardSettings(
-            switch.use is True, switch.or_direct, behind | {share.network for share in shared.ipv4}
+            ipv4=switch.use is True, or_direct=switch.or_direct, offered=frozenset(self._offered.networks)
         )
         self._uses_exit = policy.uses_exit
         self.is_guarded = policy.uses_exit and (self._guard.ipv4 or was_guarded)
@@ -59,7 +59,8 @@ class HostPlanner:
                 self._has_static_clients[mesh] = bool(message.clients)
             case m.RoutesChanged(mesh):
                 self._routes[mesh] = message
-                self.is_guarded |= self._uses_exit and self._has_exit()
+                if self._uses_exit and self._has_exit():
+                    self.is_guarded = True
             case m.MeshStopped(mesh):
                 for by_mesh in (self._members, self._interfaces, self._routes, self._has_static_clients):
                     by_mesh.pop(mesh, None)
@@ -90,9 +91,11 @@ class HostPlanner:
         """Whether traffic has to take an exit, but there is none yet for one of its families."""
         if not self.is_guarded:
             return False
-        return not (any(each.has_exit for each in self._attachments()) if self._guard.ipv4 else self._has_exit())
+        if self._guard.ipv4:
+            return not any(attachment.has_exit for attachment in self._attachments())
+        return not self._has_exit()
 
-    def blocked(self) -> Problem | None:
+    def blocked_problem(self) -> Problem | None:
         """The problem that internet traffic is blocked, because there is no exit."""
         if not self.is_guarded or self._guard.or_direct or self._has_exit():
             return None

@@ -21,13 +21,15 @@ counts at once."""
 
 
 class Probing:
+    """Whether one destination counts as reached, by the results of the latest attempts."""
+
     def __init__(self) -> None:
         self.reached: bool | None = None
         """None until the first attempt has ended."""
         self._failures = 0
         self._good_since: float | None = None
 
-    def attempted(self, reached: bool, now: float) -> bool:
+    def record(self, reached: bool, now: float) -> bool:
         """Count the result of an attempt. Returns whether `reached` has changed."""
         before = self.reached
         if reached:
@@ -58,12 +60,13 @@ class OfferedNetworks:
     def lost(self) -> frozenset[IPv6Network]:
         return frozenset(network for network, probing in self._probings.items() if probing.reached is False)
 
-    def checked(self, found: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
-        """Count the results of a check. `found` has two numbers for each network: how directly it is reached now, and
+    def record(self, reaches: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
+        """Count the results of a check. `reaches` has two numbers for each network: how directly it is reached now, and
         how directly it would be if all links were connected. Returns whether the result for any network has changed."""
         changed = False
         for network, probing in self._probings.items():
-            reach, possible = found.get(network, (0, 0))
+            reach, possible = reaches.get(network, (0, 0))
             self._best[network] = max(self._best[network], possible)
-            changed |= probing.attempted(reach >= self._best[network], now)
+            if probing.record(reach >= self._best[network], now):
+                changed = True
         return changed

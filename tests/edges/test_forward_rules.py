@@ -136,10 +136,10 @@ def play(rules: str, need: Need) -> dict[str, Any]:
     program = rules.partition(":")[0]
     if rules and (shutil.which(program, path="/usr/sbin:/sbin:/usr/bin") is None):
         pytest.skip(f"{program} is not installed")
-    return apart(PLAY, [[need.between_members, need.beyond, list(map(str, need.behind))], rules])
+    return run_in_namespace(PLAY, [[need.between_members, need.beyond, list(map(str, need.behind))], rules])
 
 
-def apart(script: str, given: list[Any]) -> dict[str, Any]:
+def run_in_namespace(script: str, given: list[Any]) -> dict[str, Any]:
     argv = ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-c", script]
     done = subprocess.run(argv, input=json.dumps(given), capture_output=True, text=True, timeout=120, cwd=ROOT)
     if "cannot be set up here" in done.stderr or "unshare" in done.stderr:
@@ -165,17 +165,19 @@ def test_a_filter_that_drops_forwarded_packets_gets_accept_rules_and_loses_them_
 
 @pytest.mark.skipif(shutil.which("nft", path="/usr/sbin:/sbin:/usr/bin") is None, reason="nft is not installed")
 @pytest.mark.parametrize("step", ["_changes", "run", "read_filters"])
-def test_a_filter_that_is_loaded_anew_while_it_is_changed_is_changed_again(step: str) -> None:
+def test_a_filter_that_is_reloaded_during_a_change_is_changed_again(step: str) -> None:
     rules = CLOSED["final reject"].partition(":")[2].replace("; }", "\n}").replace("} }", "}\n}")
-    assert apart(MEANWHILE, [step, rules]) == {"result": [], "rules": 2}
+    assert run_in_namespace(MEANWHILE, [step, rules]) == {"result": [], "rules": 2}
 
 
-def test_a_filter_that_names_the_interface_is_its_owners_business() -> None:
+def test_a_filter_that_names_the_interface_is_left_alone() -> None:
     decided = f'nft:table inet f {{ chain c {{ {FORWARD} drop; iifname "smeg-*" ip6 daddr fd00::1 accept; }} }}'
     assert play(decided, CARRIES) == {"left": [], "managed": [], "added": 0}
 
 
 def test_rules_of_an_interface_that_is_gone_are_removed() -> None:
     left = 'iifname "smeg-gone" accept comment "smegmesh smeg-gone out"'
-    result = apart(MEANWHILE, ["_state", f"table inet f {{\n chain c {{\n {FORWARD} accept\n {left}\n }}\n}}"])
+    result = run_in_namespace(
+        MEANWHILE, ["_fingerprint", f"table inet f {{\n chain c {{\n {FORWARD} accept\n {left}\n }}\n}}"]
+    )
     assert result == {"result": [], "rules": 0}

@@ -81,7 +81,7 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
         end = now + seconds
         while now < end:
             now += EVERY
-            offered.checked({OFFICE: office, SITES: default}, now)
+            offered.record({OFFICE: office, SITES: default}, now)
         return offered.lost
 
     assert look(default) == frozenset()
@@ -94,5 +94,5 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
 
 def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> None:
     offered = OfferedNetworks([OFFICE])
-    assert offered.checked({OFFICE: (Reach.BY_DEFAULT, Reach.WHOLE)}, 0.0)
+    assert offered.record({OFFICE: (Reach.BY_DEFAULT, Reach.WHOLE)}, 0.0)
     assert offered.lost == {OFFICE}

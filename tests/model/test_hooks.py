@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.daemon import read_config
-from smeg.edges.system.command_sequence import KEPT
+from smeg.edges.system.command_sequence import MAX_OUTPUT
 from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
 from smeg.model.hooks import Command, Hook, HookPolicy, Hooks, command
@@ -147,7 +147,7 @@ def alive(pid: int) -> bool:
 def test_much_that_is_said_is_not_kept() -> None:
     run = ended("/bin/sh -c 'head -c 3000000 /dev/zero | tr \"\\0\" x; exit 1'")
     assert run.problem is not None
-    assert len(run.problem.message) < 2 * KEPT
+    assert len(run.problem.message) < 2 * MAX_OUTPUT
 
 
 def test_a_look_never_waits_and_what_is_closed_is_killed() -> None:

@@ -47,9 +47,9 @@ def test_the_command_guards_at_once_and_the_configuration_from_the_first_exit_on
     for planner, blocked in ((commanded, "Traffic"), (configured, "IPv6 traffic")):
         planner.handle(m.DeviceReady(HOME, "smeg-a", 51820, "kernel"))
         planner.handle(routes(HOME, "10.7.0.1/16", has_exit=True))
-        assert (planner.is_guarded, planner.awaits_exit(), planner.blocked()) == (True, False, None)
+        assert (planner.is_guarded, planner.awaits_exit(), planner.blocked_problem()) == (True, False, None)
         planner.handle(routes(HOME, "10.7.0.1/16"))
-        problem = planner.blocked()
+        problem = planner.blocked_problem()
         assert problem is not None
         assert problem.message.startswith(f"{blocked} to the internet is blocked")
 

@@ -26,7 +26,7 @@ REFUSING = PublicEndpoint("::1", 1)
 def test_the_verdict_follows_from_the_last_attempts_alone(outcomes: list[bool]) -> None:
     probing, verdict = Probing(), None
     for number, outcome in enumerate(outcomes):
-        changed = probing.attempted(outcome, number * EVERY)
+        changed = probing.record(outcome, number * EVERY)
         assert changed == (probing.reached is not verdict)
         verdict = probing.reached
         last = outcomes[: number + 1]
@@ -41,9 +41,9 @@ def test_the_verdict_follows_from_the_last_attempts_alone(outcomes: list[bool]) 
 
 def test_an_uplink_that_comes_and_goes_stays_lost() -> None:
     probing = Probing()
-    probing.attempted(True, 0.0)
+    probing.record(True, 0.0)
     for number in range(1, 90):
-        probing.attempted(number % 3 == 0, number * EVERY)
+        probing.record(number % 3 == 0, number * EVERY)
     assert probing.reached is False
 
 
@@ -76,7 +76,7 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
 
 
 def reaches(*targets: PublicEndpoint) -> bool:
-    attempt = TcpProbe(targets, 0)
+    attempt = TcpProbe(targets)
     wait_for("the attempt ends", attempt.poll, TIMEOUT)
     attempt.close()
     return attempt.reached

@@ -10,12 +10,9 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Literal
 
-from smeg.answers.notes import MESH_ADDRESSES_OPEN
-from smeg.edges.system.filter_table import FilterTable, table_name
+from smeg.edges.system.filter_table import MESHES, FilterTable, base_chain, table_name
 from smeg.errors import Problem
-
-MESHES = "smeg-*"
-"""The interfaces of all meshes, as a pattern of nftables."""
+from smeg.model.forwarding import MESH_ADDRESSES_OPEN
 
 
 class AddressGuard:
@@ -32,12 +29,12 @@ class AddressGuard:
         """Admit to these addresses only packets from meshes, from this host itself, and from the networks that it
         offers to members."""
         rules = _rules(self._family, addresses, offered)
-        error = self._table.keep(rules)
+        error = self._table.ensure(rules)
         return [_unguarded(error)] if error and rules else []
 
     def close(self) -> None:
         """Remove the table."""
-        self._table.keep("")
+        self._table.ensure("")
 
 
 def _rules(family: str, addresses: Iterable[IPv4Address | IPv6Address], offered: Iterable[IPv6Network]) -> str:
@@ -47,14 +44,13 @@ def _rules(family: str, addresses: Iterable[IPv4Address | IPv6Address], offered:
         return ""
     # An exit offers `::/0`. That would also admit the neighbours on the local network, so it is left out.
     networks = ", ".join(str(each) for each in sorted(offered) if each.prefixlen)
-    outside = f'iifname != "lo" iifname != "{MESHES}"{f" ip6 saddr != {{ {networks} }}" if networks else ""}'
-    return f"""  chain prerouting {{
-    type filter hook prerouting priority raw; policy accept;
-    {outside} {family} daddr {{ {own} }} drop comment "only members may come by this address"
-  }}
-"""
+    outside = f'iifname != "lo" iifname != {MESHES}'
+    if networks:
+        outside += f" ip6 saddr != {{ {networks} }}"
+    drop = f'{outside} {family} daddr {{ {own} }} drop comment "only members may come by this address"'
+    return base_chain("prerouting", "filter hook prerouting priority raw", [drop])
 
 
 def _unguarded(error: str) -> Problem:
     message = f"hosts on the local network can reach what listens on the mesh addresses of this host: {error}"
-    return Problem(MESH_ADDRESSES_OPEN, message, f"install nftables, or have your firewall admit only {MESHES} to them")
+    return Problem(MESH_ADDRESSES_OPEN, message, "install nftables, or have your firewall admit only smeg-* to them")

@@ -15,10 +15,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-KEPT = 300
+MAX_OUTPUT = 300
 """bytes of a command's last output that are kept for the error message."""
-READ, READS = 64 * 1024, 16
-"""bytes per read, and the most reads in a row."""
+READ_SIZE = 64 * 1024
+"""bytes."""
+MAX_READS = 16
+"""reads in a row."""
 
 
 class CommandSequence:
@@ -33,22 +35,22 @@ class CommandSequence:
         self._commands = deque(commands)
         self._environment = environment
         self._limit = limit
-        self._until = now + limit
+        self._deadline = now + limit
         self._program = ""
         self._running: subprocess.Popen[bytes] | None = None
         self._output = b""
-        self._begin()
+        self._start_next()
 
     def poll(self, now: float) -> bool:
         """Read output, and start the next command if one has ended. Returns whether the whole run is over."""
         while self._running is not None:
             self._read(self._running)
             status = self._running.poll()
-            if status is None and now < self._until:
+            if status is None and now < self._deadline:
                 return False
             self._end(self._running, status)
             if not self.error:
-                self._begin()
+                self._start_next()
         return True
 
     def close(self) -> None:
@@ -57,11 +59,12 @@ class CommandSequence:
             _kill(self._running)
             self._running = None
 
-    def _begin(self) -> None:
+    def _start_next(self) -> None:
         if not self._commands:
             return
         words = self._commands.popleft()
-        self._program, self._output = words[0], b""
+        self._program = words[0]
+        self._output = b""
         try:
             self._running = subprocess.Popen(
                 words,
@@ -82,11 +85,11 @@ class CommandSequence:
         """Read the output so far. Returns False at its end, when no process can write any more."""
         assert running.stdout is not None
         with suppress(BlockingIOError):
-            for _ in range(READS):
-                output = os.read(running.stdout.fileno(), READ)
+            for _ in range(MAX_READS):
+                output = os.read(running.stdout.fileno(), READ_SIZE)
                 if not output:
                     return False
-                self._output = (self._output + output)[-KEPT:]
+                self._output = (self._output + output)[-MAX_OUTPUT:]
         return True
 
     def _end(self, running: subprocess.Popen[bytes], status: int | None) -> None:

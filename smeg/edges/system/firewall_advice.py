@@ -1,6 +1,6 @@
 """Which firewalls of this host are active, and the commands with which their owner opens the ports of meshes.
 
-Each command opens one port. Where a firewall keeps settings for later, they are changed, too, and no others.
+Each command opens one port. If a firewall has permanent settings, the port is opened there, too.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from smeg.answers.findings import Firewall, Port
 from smeg.edges.system.firewalld import zone_of
 from smeg.edges.system.packet_filters import FilterChain, read_filters
 
-INCOMING, OUTGOING = ("input", "prerouting"), ("output",)
-PING = 'rule family="ipv6" icmp-type name="echo-request" accept'
-"""For firewalld."""
+INCOMING = ("input", "prerouting")
+OUTGOING = ("output",)
+_FIREWALLD_PING_RULE = 'rule family="ipv6" icmp-type name="echo-request" accept'
 
 
 def active_firewalls(
@@ -26,8 +26,8 @@ def active_firewalls(
 ) -> tuple[tuple[Firewall, ...], tuple[str, ...]]:
     """The firewalls, and why others could not be read.
 
-    `ports` are those of this host; of those that are `closed`, members have found that nothing arrives. `dialled` are
-    ports of other hosts, `meshes` and `links` the interfaces by which packets come in.
+    `ports` are the ports of this host, and `closed` the ones that members could not reach. `dialled` are ports of other
+    hosts. `meshes` are the mesh interfaces, and `links` the other interfaces by which packets come in.
     """
     chains, unreadable = read_filters((*INCOMING, *OUTGOING))
     managed: dict[str, list[FilterChain]] = defaultdict(list)
@@ -36,7 +36,7 @@ def active_firewalls(
     found = []
     for name, own in managed.items():
         incoming = [chain for chain in own if chain.hook in INCOMING and chain.drops]
-        outgoing = [chain for chain in own if chain.hook in OUTGOING and chain.drops_the_rest]
+        outgoing = [chain for chain in own if chain.hook in OUTGOING and chain.drops_by_default]
         if incoming or outgoing:
             opening = {
                 port: _open_port_commands(name, _blocking_chains(incoming, port, port in closed), port, links)
@@ -44,7 +44,7 @@ def active_firewalls(
             }
             pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(name, incoming, mesh))) for mesh in meshes}
             allow_outgoing = (command for port in dialled for command in _allow_outgoing_commands(name, outgoing, port))
-            closes = any(chain.hook == "input" and chain.drops_the_rest for chain in incoming)
+            closes = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
             found.append(Firewall(name, closes, opening, pings, tuple(dict.fromkeys(allow_outgoing))))
     return tuple(found), tuple(unreadable)
 
@@ -54,7 +54,7 @@ def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) ->
     `closed`."""
     if closed:
         return list(chains)
-    return [chain for chain in chains if chain.hook == "input" and chain.drops_the_rest and not chain.accepts(*port)]
+    return [chain for chain in chains if chain.hook == "input" and chain.drops_by_default and not chain.accepts(*port)]
 
 
 def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
@@ -73,9 +73,12 @@ def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links:
 def _allow_pings_commands(name: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
     """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
     if name == "firewalld":
-        yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{PING}'")
-    for chain in chains if name not in ("firewalld", "ufw") else ():
-        if not chain.name.startswith("ip ") and chain.program not in ("iptables", "iptables-legacy"):
+        yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
+    if name in ("firewalld", "ufw"):
+        return
+    for chain in chains:
+        is_ipv4_only = chain.name.startswith("ip ") or chain.program in ("iptables", "iptables-legacy")
+        if not is_ipv4_only:
             condition = f"iifname {mesh} icmpv6 type echo-request"
             yield _insert(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
 

@@ -1,4 +1,4 @@
-"""Has firewalld let through what this host forwards for members, by a policy that does nothing else.
+"""Makes firewalld accept the packets that this host forwards for members, with a policy that does nothing else.
 
 firewalld lets no other program change its rules. The policy is for forwarded packets only: services of this host stay
 as open as they are, and no interface changes its zone. firewalld learns of a new policy only when it is reloaded, which
@@ -27,7 +27,7 @@ _MAX_RULES = 64
 
 
 def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Network]]) -> list[str]:
-    """The rules for what has to pass. `needs` and `routed` (the prefixes that are reached there) are by interface."""
+    """The rules that accept the packets in `needs`. `routed` has the prefixes that each interface leads to."""
     inside = sorted({each for prefixes in routed.values() for each in prefixes if each.prefixlen})
     rules: dict[str, None] = {}
     for interface, need in needs.items():
@@ -43,7 +43,7 @@ def rich_rules(needs: Mapping[str, Need], routed: Mapping[str, Iterable[IPv6Netw
 
 
 def set_rules(rules: Iterable[str]) -> str:
-    """Have exactly these rules in the policy. Returns an error message, or nothing if it worked."""
+    """Make the policy contain exactly these rules. Returns an error message, which is empty on success."""
     wanted = set(rules)
     listed = run(["firewall-cmd", f"--policy={POLICY}", "--list-rich-rules"])
     if not listed.worked:
@@ -61,9 +61,10 @@ def set_rules(rules: Iterable[str]) -> str:
 
 
 def add_to_zone(interface: str) -> str:
-    """Name an interface in the zone whose rules it has already, the default one. Returns an error message or nothing.
+    """Add an interface to the default zone, whose rules apply to it anyway. Returns an error message, which is empty on
+    success.
 
-    firewalld 2 applies policies only between interfaces that zones name.
+    firewalld 2 applies policies only between interfaces that were added to a zone.
     """
     if run(["firewall-cmd", f"--get-zone-of-interface={interface}"]).worked:
         return ""
@@ -108,9 +109,9 @@ def _make_policy() -> str:
 def _has_unsaved_changes() -> bool:
     """Whether a reload would change any zone or policy that is in use. Some that come with firewalld are turned off."""
     for option in ("--list-all-zones", "--list-all-policies"):
-        used = _settings(run(["firewall-cmd", option]).output)
-        kept = _settings(run(["firewall-cmd", "--permanent", option]).output)
-        if any(kept.get(name) != settings for name, settings in used.items()):
+        running = _settings(run(["firewall-cmd", option]).output)
+        permanent = _settings(run(["firewall-cmd", "--permanent", option]).output)
+        if any(permanent.get(name) != settings for name, settings in running.items()):
             return True
     return False
 

@@ -1,8 +1,9 @@
-"""Keeps the packet filters of this host open for what it forwards for members of one mesh.
+"""Opens the firewalls of other programs for the packets that this host forwards for the members of one mesh.
 
-A filter that drops what no rule accepts gets smegmesh's rules at its beginning, and firewalld a policy. If a filter's
-own rules name the interface of the mesh, it is left alone: its owner has decided. Other programs reload their filters
-at any time, so `keep` has to be called again and again. It costs next to nothing while no filter has changed.
+If a chain drops packets by default, accept rules are inserted at its beginning; firewalld gets a policy instead. A
+chain whose own rules name the mesh interface is left alone: its owner has decided. Other programs reload their
+firewalls at any time, so the owner calls the keeper repeatedly. That costs next to nothing while no firewall has
+changed.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ import orjson
 
 from smeg.edges.system import firewalld
 from smeg.edges.system.commands import run
-from smeg.edges.system.host_watch import PROTOCOL_OF_ROUTES, filter_generation
+from smeg.edges.system.host_routes import PROTOCOL
+from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.packet_filters import FilterChain, FilterRule, has_legacy, read_filters
 from smeg.errors import Problem
@@ -29,8 +31,8 @@ MAX_ROUNDS = 3
 """attempts to read and change the filters in one call of `keep`."""
 COMMENT_PREFIX = "smegmesh "
 """Marks a rule as one of smegmesh's. The interface and the purpose of the rule follow."""
-State = tuple[int, str]
-"""A fingerprint of all filters. It stays equal while none has changed."""
+Fingerprint = tuple[int, str]
+"""The generation of nftables, and the rules of legacy iptables. It stays equal while no firewall has changed."""
 Routed = Mapping[str, frozenset[IPv6Network]]
 """The networks that are reached through each mesh interface."""
 
@@ -94,93 +96,96 @@ class FilterKeeper:
     def __init__(self, interface: str, family: int = 6) -> None:
         self._interface = interface
         self._family = family
-        self._shared = _shared[family]
-        self._applied: tuple[State, Need, bool, Routed] | None = None
+        self._firewalls = _firewalls[family]
+        self._applied: tuple[Fingerprint, Need, bool, Routed] | None = None
         self._problems: list[Problem] = []
-        self._added = True
-        """Whether rules of smegmesh may be there: an earlier daemon may have left some."""
+        self._may_have_rules = True
+        """At first true, because an earlier daemon may have left rules."""
 
     def keep(self, need: Need, manage: bool) -> list[Problem]:
-        """Let through what is needed, if `manage` allows it, and return the problems that remain."""
-        if need == NOTHING and self._applied is not None and not self._added:
+        """Accept the packets in `need`, if `manage` allows changes of the firewalls. Returns the remaining problems."""
+        if need == NOTHING and self._applied is not None and not self._may_have_rules:
             return []
-        with self._shared.lock:
-            if self._applied != (_state(self._family), need, manage, self._shared.routed()):
-                state, chains = self._change(need if manage else NOTHING)
+        with self._firewalls.lock:
+            if self._applied != (_fingerprint(self._family), need, manage, self._firewalls.routed()):
+                fingerprint, chains = self._change(need if manage else NOTHING)
                 self._problems = self._remaining_problems(chains, need, manage)
-                self._applied = (state, need, manage, self._shared.routed())
+                self._applied = (fingerprint, need, manage, self._firewalls.routed())
         return self._problems
 
     def close(self) -> None:
         """Remove what was added."""
-        if self._added:
-            with self._shared.lock:
+        if self._may_have_rules:
+            with self._firewalls.lock:
                 _, chains = self._change(NOTHING)
                 if any(chain.manager == "firewalld" for chain in chains):
-                    self._shared.change_policy(self._interface, NOTHING)
+                    self._firewalls.change_policy(self._interface, NOTHING)
 
-    def _change(self, need: Need) -> tuple[State, list[FilterChain]]:
+    def _change(self, need: Need) -> tuple[Fingerprint, list[FilterChain]]:
         """Add the needed rules and remove smegmesh's other ones. Returns the filters as they are then.
 
-        Somebody may reload a filter at the same moment. So nothing counts as done that was not read afterwards."""
+        Another program may reload a filter at the same moment. So the filters are read again after each change."""
         interfaces = {name for _, name in socket.if_nameindex()}
-        self._added = need != NOTHING
+        self._may_have_rules = need != NOTHING
         for _ in range(MAX_ROUNDS):
-            state, chains = self._shared.read()
+            fingerprint, chains = self._firewalls.read()
             commands = [each for chain in chains for each in _changes(chain, self._interface, need, interfaces)]
             if not commands:
                 break
-            # A filter that was reloaded has given the numbers of smegmesh's rules to others.
-            if _state(self._family) == state:
+            # After a reload, the handles in these commands could belong to rules of other programs.
+            if _fingerprint(self._family) == fingerprint:
                 for command in commands:
                     run(command)
-        return state, chains
+        return fingerprint, chains
 
     def _remaining_problems(self, chains: list[FilterChain], need: Need, manage: bool) -> list[Problem]:
-        closed = [chain for chain in chains if _drops(chain, self._interface)]
+        closed = [chain for chain in chains if _needs_opening(chain, self._interface)]
         plain = [chain for chain in closed if chain.manager != "firewalld"]
         wanted = accept_rules(self._interface, need)
         lacking = [chain for chain in plain if not {each.comment for each in wanted} <= _own_rules(chain).keys()]
         commands = [command for chain in lacking for command in _commands_for_user(chain, wanted)]
         error = ""
-        if plain != closed:
-            error = self._shared.change_policy(self._interface, need if manage else NOTHING)
-            rules = firewalld.rich_rules({self._interface: need}, self._shared.routed())
-            commands += firewalld.commands(rules) if rules and firewalld.lacks(rules) else []
+        if any(chain.manager == "firewalld" for chain in closed):
+            error = self._firewalls.change_policy(self._interface, need if manage else NOTHING)
+            rules = firewalld.rich_rules({self._interface: need}, self._firewalls.routed())
+            if rules and firewalld.lacks(rules):
+                commands += firewalld.commands(rules)
         if not commands:
             return []
         names = " and ".join(dict.fromkeys(chain.manager for chain in closed))
         message = f"the firewall ({names}) drops packets that this host forwards for the members on {self._interface}"
         hint = f"let them pass with `{' && '.join(dict.fromkeys(commands))}`"
-        return [Problem("packet-filter", f"{message}{error and ': '}{error}", hint)]
+        return [Problem("packet-filter", f"{message}: {error}" if error else message, hint)]
 
 
-class _Shared:
-    """State that the keepers of all meshes share."""
+class _Firewalls:
+    """The firewalls for one family, as they were read last. The keepers of all meshes share them."""
 
     def __init__(self, family: int) -> None:
         self._family = family
         self.lock = Lock()
-        self._state: State | None = None
+        self._fingerprint: Fingerprint | None = None
         self._chains: list[FilterChain] = []
         self._needs: dict[str, Need] = {}
         """The needs for which firewalld has rules, by interface."""
 
-    def read(self) -> tuple[State, list[FilterChain]]:
-        """The filters for forwarded packets, with the state that they had before they were read."""
-        state = _state(self._family)
-        if state != self._state:
-            found = read_filters(("forward",), families=(self._family,))[0] if state != (0, "") else []
+    def read(self) -> tuple[Fingerprint, list[FilterChain]]:
+        """The filters for forwarded packets, with the fingerprint that they had before they were read."""
+        fingerprint = _fingerprint(self._family)
+        if fingerprint != self._fingerprint:
+            has_filters = fingerprint != (0, "")
+            found, _ = read_filters(("forward",), families=(self._family,)) if has_filters else ([], [])
             self._chains = [chain for chain in found if self._family == 6 or not chain.name.startswith("inet ")]
-            self._state = state
-        return state, self._chains
+            self._fingerprint = fingerprint
+        return fingerprint, self._chains
 
     def routed(self) -> Routed:
-        """Only for firewalld, whose policy knows no interfaces."""
+        """The networks behind each mesh interface. Only firewalld needs them, because its policy cannot match
+        interfaces."""
         if not any(chain.manager == "firewalld" for chain in self._chains):
             return {}
         found: dict[str, set[IPv6Network]] = defaultdict(set)
-        ours = ["ip", "-6", "-j", "route", "show", "table", "all", "proto", str(PROTOCOL_OF_ROUTES)]
+        ours = ["ip", "-6", "-j", "route", "show", "table", "all", "proto", str(PROTOCOL)]
         for route in orjson.loads(run(ours).output or "[]"):
             # Through an exit everything is reached, this host's own networks too.
             if route["dst"] != "default" and "dev" in route:
@@ -202,14 +207,15 @@ def _changes(chain: FilterChain, interface: str, need: Need, interfaces: Collect
     """Commands that leave in a chain the rules that are needed, and none for an interface that is gone."""
     if chain.manager == "firewalld":
         return
-    needed = {each.comment: each for each in accept_rules(interface, need)} if _drops(chain, interface) else {}
+    needed = {each.comment: each for each in accept_rules(interface, need)} if _needs_opening(chain, interface) else {}
     ours = _own_rules(chain)
     for comment in needed:
         if comment not in ours:
             yield _insert(chain, needed[comment])
     for comment, rule in ours.items():
-        about = comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
-        if comment not in needed if about == interface else about not in interfaces:
+        its_interface = comment.removeprefix(COMMENT_PREFIX).partition(" ")[0]
+        is_obsolete = comment not in needed if its_interface == interface else its_interface not in interfaces
+        if is_obsolete:
             yield _delete(chain, rule)
 
 
@@ -217,15 +223,15 @@ def _own_rules(chain: FilterChain) -> dict[str, FilterRule]:
     return {rule.comment: rule for rule in chain.rules if rule.comment.startswith(COMMENT_PREFIX)}
 
 
-def _drops(chain: FilterChain, interface: str) -> bool:
-    """Whether it drops what no rule accepts, and its owner has no rule about this interface."""
+def _needs_opening(chain: FilterChain, interface: str) -> bool:
+    """Whether a chain drops packets by default, and its owner has no rule about this interface."""
     if chain.manager == "firewalld":
-        # It names each interface that is in a zone.
-        return chain.drops_the_rest
+        # firewalld's chains name every interface that is in a zone, so that is no decision of their owner.
+        return chain.drops_by_default
     ours = {rule.text for rule in _own_rules(chain).values()}
-    foreign = (text for text in chain.reached if text not in ours)
+    foreign = (text for text in chain.reachable_rules if text not in ours)
     names = (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ ")
-    return chain.drops_the_rest and not any(name in text for text in foreign for name in names)
+    return chain.drops_by_default and not any(name in text for text in foreign for name in names)
 
 
 def _insert(chain: FilterChain, rule: AcceptRule) -> list[str]:
@@ -246,9 +252,9 @@ def _commands_for_user(chain: FilterChain, wanted: Collection[AcceptRule]) -> li
     return [shlex.join(_insert(chain, replace(each, comment=""))) for each in wanted]
 
 
-def _state(family: int) -> State:
+def _fingerprint(family: int) -> Fingerprint:
     program = "ip6tables-legacy-save" if family == 6 else "iptables-legacy-save"
     return filter_generation(), run([program]).output if has_legacy(family) else ""
 
 
-_shared = {family: _Shared(family) for family in (4, 6)}
+_firewalls = {family: _Firewalls(family) for family in (4, 6)}

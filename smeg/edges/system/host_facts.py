@@ -1,4 +1,4 @@
-"""Collects the facts about this host that `smeg.answers.checkup` judges.
+"""Collects the facts about this host that `smeg-cli doctor` checks (`smeg.answers.checkup`).
 
 They come from the kernel, from other programs and from the system's resolver. No setting is changed. Only name lookups
 may send packets, and every port that is tried is released at once. Facts that cannot be determined are left open.
@@ -18,8 +18,7 @@ from smeg import __version__
 from smeg.answers.checkup import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.system.commands import find_program, run
-from smeg.edges.system.host_routes import default_routes
-from smeg.edges.system.host_watch import PROTOCOL_OF_ROUTES
+from smeg.edges.system.host_routes import PROTOCOL, default_routes
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.sysctls import CONF, read_kernel_file
 from smeg.edges.system.underlay import local_addresses, resolve
@@ -37,24 +36,27 @@ _NO = {"no", "false", "off", "0", "n", "f"}
 """The spellings that systemd reads as "no"."""
 
 
-def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, names: Iterable[str]) -> Facts:
+def facts(config: Config, daemon: DaemonFacts | None, daemon_error: Problem | None, names: Iterable[str]) -> Facts:
     """`names` are the host names in the members' endpoints. They are looked up together with those of the
     configuration, at most `MAX_NAMES`."""
     own = [endpoint.host for endpoint in config.public_endpoint]
     addresses = local_addresses()
+    resolver_error = None
+    if daemon is not None and daemon.zone:
+        resolver_error = _own_zone_error(f"_ns.{daemon.zone}", daemon.serves)
     return Facts(
         version=__version__,
         release=os.uname().release,
         root=os.geteuid() == 0,
         net_admin=_has_capability(_NET_ADMIN),
-        module=_module("wireguard"),
+        module=_module_state("wireguard"),
         program=find_program(config.wireguard_program),
-        tun=_tun(),
+        tun=_tun_error(),
         ipv6=Path("/proc/net/if_inet6").exists(),
         ipv6_disabled=any(read_kernel_file(CONF / name / "disable_ipv6") == "1" for name in ("all", "default")),
         forwarding=read_kernel_file(CONF / "all" / "forwarding") == "1",
         can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
-        listening=_listening(config),
+        listening=_bind_errors(config),
         synchronised=_synchronised(),
         wall=time.time(),
         installed=Path(installed).stat().st_mtime,
@@ -63,11 +65,9 @@ def facts(config: Config, daemon: DaemonFacts | None, silent: Problem | None, na
         links=_interfaces_with(addresses),
         rules_removed=_networkd_removes_rules(),
         names=_lookup_errors([*own, *names]),
-        resolver_error=_own_zone_error(f"_ns.{daemon.zone}", daemon.serves)
-        if daemon is not None and daemon.zone
-        else None,
+        resolver_error=resolver_error,
         daemon=daemon,
-        daemon_error=silent,
+        daemon_error=daemon_error,
     )
 
 
@@ -85,7 +85,8 @@ def _has_capability(number: int) -> bool:
     return False
 
 
-def _module(name: str) -> str | None:
+def _module_state(name: str) -> str | None:
+    """`loaded`, or `there` if the kernel can load the module. None if the kernel lacks it."""
     if Path("/sys/module", name).exists():
         return "loaded"
     folder = Path("/lib/modules", os.uname().release)
@@ -93,7 +94,8 @@ def _module(name: str) -> str | None:
     return "there" if f"/{name}.ko" in listed else None
 
 
-def _tun() -> str | None:
+def _tun_error() -> str | None:
+    """Why /dev/net/tun cannot be opened: empty if it can, None if it does not exist."""
     try:
         os.close(os.open("/dev/net/tun", os.O_RDWR | os.O_CLOEXEC))
     except FileNotFoundError:
@@ -103,7 +105,7 @@ def _tun() -> str | None:
     return ""
 
 
-def _listening(config: Config) -> dict[tuple[str, int], str]:
+def _bind_errors(config: Config) -> dict[tuple[str, int], str]:
     found = {("udp", config.wireguard_port): _bind_error(socket.SOCK_DGRAM, "*", config.wireguard_port)}
     if config.gossip_port:
         tcp = {("tcp", config.gossip_port): _bind_error(socket.SOCK_STREAM, config.gossip_address, config.gossip_port)}
@@ -148,8 +150,8 @@ def _default_link() -> tuple[str, int] | None:
 def _networkd_removes_rules() -> bool:
     """Whether systemd-networkd removes the routing rules of meshes. Whenever it sets up an interface, it removes all
     rules that it has not made itself, unless its configuration forbids that: networkd.conf(5)."""
-    has_some = f"proto {PROTOCOL_OF_ROUTES}" in run(["ip", "-6", "-N", "rule"]).output
-    if not has_some or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
+    has_rules = f"proto {PROTOCOL}" in run(["ip", "-6", "-N", "rule"]).output
+    if not has_rules or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
         return False
     return not networkd_keeps_rules(run(["systemd-analyze", "cat-config", "systemd/networkd.conf"]).output)
 

@@ -22,12 +22,17 @@ from smeg.model.ipv4 import EVERYTHING, mapped, plain
 from smeg.model.shares import WIDEST
 from smeg.prefixes import prefix
 
+PROTOCOL = 0x53
+"""The protocol number that marks smegmesh's own routes and routing rules (`proto` in `ip route` and `ip rule`)."""
+
 _IPV6_ROUTES = Path("/proc/net/ipv6_route")
 _IPV4_ROUTES = Path("/proc/net/route")
-_REJECT, _OWN_ADDRESS = 0x200, 0x80100000
-"""RTF_REJECT of linux/route.h, and the flags of linux/ipv6_route.h that mark a route to an address of this host."""
-_SIOCGIFFLAGS, _RUNNING = 0x8913, 0x40
-"""IFF_RUNNING of netdevice(7) says whether an interface has a link."""
+_RTF_REJECT = 0x200
+_OWN_ADDRESS = 0x80100000
+"""RTF_LOCAL and RTF_ANYCAST of linux/ipv6_route.h, which mark a route to an address of this host."""
+_SIOCGIFFLAGS = 0x8913
+_IFF_RUNNING = 0x40
+"""The flag of an interface that has a link: netdevice(7)."""
 _NOT_FOR_OTHERS = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
 _DEFAULT = IPv6Network("::/0")
 _DEFAULTS = (_DEFAULT, EVERYTHING)
@@ -89,7 +94,7 @@ def ipv6_routes(table: str) -> Iterator[HostRoute]:
     """`table` is the content of /proc/net/ipv6_route."""
     for line in table.splitlines():
         address, length, *_, metric, _, _, flags, interface = line.split()
-        if not int(flags, 16) & _REJECT:
+        if not int(flags, 16) & _RTF_REJECT:
             is_own = bool(int(flags, 16) & _OWN_ADDRESS)
             yield HostRoute(prefix(int(address, 16), int(length, 16)), interface, int(metric, 16), is_own=is_own)
 
@@ -98,7 +103,7 @@ def ipv4_routes(table: str) -> Iterator[HostRoute]:
     """`table` is the content of /proc/net/route. Its numbers are in the order of the host's bytes."""
     for line in table.splitlines()[1:]:
         interface, address, gateway, flags, _, _, metric, mask, *_ = line.split()
-        if not int(flags, 16) & _REJECT:
+        if not int(flags, 16) & _RTF_REJECT:
             network = IPv4Network((_ipv4_address(address), int(mask, 16).bit_count()))
             router = str(_ipv4_address(gateway)) if int(gateway, 16) else ""
             yield HostRoute(mapped(network), interface, int(metric), router)
@@ -111,15 +116,17 @@ def _ipv4_address(text: str) -> IPv4Address:
 def reached(
     routes: Iterable[HostRoute], networks: frozenset[IPv6Network], links: Mapping[str, bool]
 ) -> dict[IPv6Network, tuple[Reach, Reach]]:
-    """`links` says which interfaces have a link."""
+    """The result of `reaches` for these routes. `links` says which interfaces have a link."""
     found: dict[IPv6Network, tuple[Reach, Reach]] = {}
     for route in routes:
         if route.interface.startswith(MESH_PREFIX) or any(map(route.prefix.subnet_of, _NOT_FOR_OTHERS)):
             continue
         for network in networks:
             reach = _reach(network, route)
-            now, ever = found.get(network, (Reach.NONE, Reach.NONE))
-            found[network] = (max(now, reach) if links.get(route.interface, True) else now, max(ever, reach))
+            now, if_linked = found.get(network, (Reach.NONE, Reach.NONE))
+            if links.get(route.interface, True):
+                now = max(now, reach)
+            found[network] = now, max(if_linked, reach)
     return found
 
 
@@ -134,5 +141,5 @@ def _reach(network: IPv6Network, route: HostRoute) -> Reach:
 def _has_link(interface: str) -> bool:
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         answer = fcntl.ioctl(probe, _SIOCGIFFLAGS, struct.pack("256s", interface.encode()))
-        return bool(struct.unpack_from("=H", answer, 16)[0] & _RUNNING)
+        return bool(struct.unpack_from("=H", answer, 16)[0] & _IFF_RUNNING)
     return True

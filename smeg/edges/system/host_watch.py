@@ -11,6 +11,9 @@ import struct
 from collections.abc import Sequence
 from contextlib import suppress
 
+from pyroute2.netlink import NETLINK_NETFILTER, NLM_F_REQUEST, rtnl
+
+from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
     LOAD_BYTE,
@@ -21,21 +24,17 @@ from smeg.edges.system.sockets import (
     discard_waiting,
 )
 
-PROTOCOL_OF_ROUTES = 0x53
-"""The protocol number that marks smegmesh's own routes and rules."""
-
-_NETLINK_NETFILTER = 12
-_DELLINK, _NEWADDR, _DELADDR, _DELROUTE, _DELRULE = 17, 20, 21, 25, 33
-"""RTM_* of linux/rtnetlink.h."""
-_ROUTE_GROUPS = 1 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18
-"""The groups for links, for IPv4 routes and rules, and for IPv6 addresses, routes and rules."""
-_ADDRESS_GROUPS = 0x10 | 0x100
-"""The groups for IPv4 and IPv6 addresses."""
+_ADDRESS_GROUPS = rtnl.RTMGRP_IPV4_IFADDR | rtnl.RTMGRP_IPV6_IFADDR
+_IPV4_GROUPS = rtnl.RTMGRP_IPV4_ROUTE | rtnl.RTMGRP_IPV4_RULE
+_IPV6_GROUPS = rtnl.RTMGRP_IPV6_IFADDR | rtnl.RTMGRP_IPV6_ROUTE | rtnl.RTMGRP_IPV6_RULE
 _NFTABLES_GROUP = 1 << 6
-_GETGEN, _NEWGEN = 10 << 8 | 16, 10 << 8 | 15
-"""NFT_MSG_* of linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
-_TYPE, _ROUTE_PROTOCOL = 4, 21
-"""The offsets of a message's type, and of the protocol in a message about a route."""
+_NFT_MSG_GETGEN = 10 << 8 | 16
+_NFT_MSG_NEWGEN = 10 << 8 | 15
+"""From linux/netfilter/nf_tables.h. Each change of the rules ends with a new generation number."""
+_TYPE_OFFSET = 4
+"""The position of the type in a netlink message."""
+_PROTOCOL_OFFSET = 21
+"""The position of the protocol in a message about a route."""
 
 
 class _NetlinkWatch:
@@ -65,7 +64,9 @@ class AddressWatch(_NetlinkWatch):
     """Notices when this host gets or loses an IP address. Needs no privilege."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _accepting(_NEWADDR, _DELADDR)))
+        super().__init__(
+            _subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _accepting(rtnl.RTM_NEWADDR, rtnl.RTM_DELADDR))
+        )
 
 
 class HostWatch(_NetlinkWatch):
@@ -73,20 +74,22 @@ class HostWatch(_NetlinkWatch):
     an interface, one of smegmesh's routes or any routing rule was removed, or the rules of nftables have changed."""
 
     def __init__(self) -> None:
-        routes = _accepting(_DELLINK, _NEWADDR, _DELADDR, _DELRULE, route=_DELROUTE)
+        routes = _accepting(
+            rtnl.RTM_DELLINK, rtnl.RTM_NEWADDR, rtnl.RTM_DELADDR, rtnl.RTM_DELRULE, route=rtnl.RTM_DELROUTE
+        )
         super().__init__(
-            _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
-            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NEWGEN)),
+            _subscribe(socket.NETLINK_ROUTE, rtnl.RTMGRP_LINK | _IPV4_GROUPS | _IPV6_GROUPS, routes),
+            _subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
         )
 
 
 def filter_generation() -> int:
     """The generation number of nftables' rules. 0 if the kernel has no nftables, or does not answer."""
-    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as one:
+    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as one:
         one.settimeout(1.0)
-        one.sendto(struct.pack("=IHHIIBBH", 20, _GETGEN, 1, 1, 0, 0, 0, 0), (0, 0))
+        one.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
         answer = one.recv(4096)
-        if struct.unpack_from("=H", answer, 4) == (_NEWGEN,):
+        if struct.unpack_from("=H", answer, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
             # The generation comes after the netlink header, the netfilter header and the header of the attribute.
             return int(struct.unpack_from("!I", answer, 16 + 4 + 4)[0])
     return 0
@@ -108,15 +111,16 @@ def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> so
 def _accepting(*types: int, route: int | None = None) -> list[Instruction]:
     """A BPF program that accepts messages of these types. Messages of the type `route` it accepts only if they are
     about smegmesh's own routes."""
-    accept, refuse = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF), (RETURN_LENGTH, 0, 0, 0)
+    accept = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
+    refuse = (RETURN_LENGTH, 0, 0, 0)
     # A comparison says how many instructions to skip if it is true: here all up to the last one, which accepts.
     checks = [(JUMP_IF_EQUAL, len(types) - at + 3, 0, _as_read(kind)) for at, kind in enumerate(types)]
     own_routes = [
         (JUMP_IF_EQUAL, 0, 2, _as_read(route or 0)),
-        (LOAD_BYTE, 0, 0, _ROUTE_PROTOCOL),
-        (JUMP_IF_EQUAL, 1, 0, PROTOCOL_OF_ROUTES),
+        (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
+        (JUMP_IF_EQUAL, 1, 0, PROTOCOL),
     ]
-    return [(LOAD_TWO_BYTES, 0, 0, _TYPE), *checks, *own_routes, refuse, accept]
+    return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *own_routes, refuse, accept]
 
 
 def _as_read(kind: int) -> int:

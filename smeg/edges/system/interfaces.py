@@ -19,8 +19,10 @@ from smeg.edges.system.sysctls import read_kernel_file
 MESH_PREFIX = "smeg-"
 """The prefix of the names of all mesh interfaces."""
 
-_SIOCGIFADDR, _SIOCGIFNETMASK = 0x8915, 0x891B
-_IFA_F_TEMPORARY, _IFA_F_TENTATIVE = 0x01, 0x40
+_SIOCGIFADDR = 0x8915
+_SIOCGIFNETMASK = 0x891B
+_IFA_F_TEMPORARY = 0x01
+_IFA_F_TENTATIVE = 0x40
 _NET = Path("/sys/class/net")
 _TUNNELS = {"65534", "768", "769", "776", "778", "823"}
 """ARPHRD_* of linux/if_arp.h: no header (WireGuard, tun), IPv4 or IPv6 in IP, and GRE."""
@@ -48,6 +50,10 @@ class HostAddress(Generic[Address]):
         """Whether the address is valid beyond this host and its links."""
         address = self.address
         return not (address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast)
+
+
+def mesh_interfaces() -> set[str]:
+    return {name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX)}
 
 
 def ipv4_addresses() -> list[HostAddress[IPv4Address]]:

@@ -8,6 +8,10 @@ from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
 
+import dns.exception
+import dns.message
+import dns.query
+
 from smeg.edges.system.sockets import family_of, underlay_socket
 
 _FILES = (Path("/etc/resolv.conf"), Path("/run/systemd/resolve/resolv.conf"))
@@ -23,14 +27,9 @@ def nameservers() -> list[IPv4Address | IPv6Address]:
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
 
 
-def ask_outside(name: str) -> tuple[str, ...]:
-    """The addresses of a name. The queries do not take an exit, as others do, so they work while it is gone. Empty if
-    there is no answer."""
-    # Slow to import, and rarely needed.
-    import dns.exception
-    import dns.message
-    import dns.query
-
+def resolve_bypassing_exit(name: str) -> tuple[str, ...]:
+    """The addresses of a name; empty if there is no answer. These queries bypass the exit, so they also work while it
+    is gone."""
     found: list[str] = []
     for server in nameservers()[:_MAX_SERVERS]:
         for kind in ("AAAA", "A"):

@@ -29,7 +29,8 @@ _WELL_KNOWN = IPv6Network("64:ff9b::/96")
 ADVERTISEMENT_TIMEOUT = 2.0
 """seconds."""
 _ALL_ROUTERS = "ff02::2"
-_SOLICITATION, _ADVERTISEMENT = 133, 134
+_SOLICITATION = 133
+_ADVERTISEMENT = 134
 _OPTIONS_FROM = 16
 """The offset of the options in an advertisement."""
 _PREFIX_OPTION = 38
@@ -60,7 +61,7 @@ def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
 
 
 def reached_at(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
-    """The IPv6 addresses at which the translators with these prefixes forward to `host`, a literal address. None
+    """The IPv6 addresses at which the translators with these prefixes forward to `host`, a literal address. Empty
     if `host` is not an IPv4 address."""
     with suppress(ValueError):
         address = IPv4Address(host)
@@ -77,7 +78,7 @@ def advertised_prefixes() -> tuple[IPv6Network, ...]:
         one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
         links = {socket.if_nametoindex(route.interface) for route in default_routes(6)}
         for link in links:
-            one.sendto(bytes((_SOLICITATION, *7 * (0,))), (_ALL_ROUTERS, 0, 0, link))
+            one.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
         until = time.monotonic() + ADVERTISEMENT_TIMEOUT
         for _ in range(_MAX_ADVERTISEMENTS if links else 0):
             one.settimeout(max(0.001, until - time.monotonic()))
@@ -95,8 +96,9 @@ def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
         kind, size = options[0], options[1] * 8
         if kind == _PREFIX_OPTION and size == 16 and len(options) >= size:
             # 13 bits for the lifetime, in units of 8 seconds, and 3 bits for the prefix length.
-            (lifetime,) = struct.unpack_from(">H", options, 2)
-            if lifetime >> 3 and lifetime & 7 < len(_LENGTHS):
+            (field,) = struct.unpack_from(">H", options, 2)
+            lifetime, length_code = divmod(field, 8)
+            if lifetime and length_code < len(_LENGTHS):
                 address = IPv6Address(options[4:size] + bytes(4))
-                yield IPv6Network((address, _LENGTHS[lifetime & 7]), strict=False)
+                yield IPv6Network((address, _LENGTHS[length_code]), strict=False)
         options = options[size:]

@@ -1,4 +1,5 @@
-"""Reads this host's packet filters: which chains check packets, and whether they drop packets that no rule accepts.
+"""Reads the firewalls that other programs have set up on this host, from nftables and iptables: which chains check
+packets, and whether they drop packets that no rule accepts.
 
 This does not predict whether a particular packet passes. Other members find that out by sending one (`smeg-cli
 doctor`).
@@ -17,10 +18,9 @@ from typing import Any
 import orjson
 
 from smeg.edges.system.commands import find_program, run
+from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 
-OWN_TABLES = "smeg-"
-"""The prefix of the names of smegmesh's own tables."""
 _IPTABLES = (("iptables", 4), ("ip6tables", 6), ("iptables-legacy", 4), ("ip6tables-legacy", 6))
 _DROPS = re.compile(r'"(?:drop|reject)":|"name":"(?:DROP|REJECT)"|-j (?:DROP|REJECT)\b')
 _HAS_CONDITION = re.compile(r'"(?:match|vmap)":|"type":"match","name":"(?!comment)|(?: !)? -[^mjA-] |-m (?!comment )')
@@ -51,20 +51,20 @@ class FilterChain:
     policy: str
     """`accept` or `drop`: what happens to a packet that matches no rule."""
     rules: tuple[FilterRule, ...] = field(repr=False)
-    reached: tuple[str, ...] = field(repr=False)
+    reachable_rules: tuple[str, ...] = field(repr=False)
     """The text of all rules that may apply to a packet, including those in the chains to which this one jumps."""
 
     @property
     def drops(self) -> bool:
         """Whether it drops any packets."""
-        return self.policy == "drop" or any(_DROPS.search(text) for text in self.reached)
+        return self.policy == "drop" or any(_DROPS.search(text) for text in self.reachable_rules)
 
     @property
-    def drops_the_rest(self) -> bool:
+    def drops_by_default(self) -> bool:
         """Whether it drops all packets that no rule accepts, as a firewall does. Other filters drop only certain
         packets."""
         return self.policy == "drop" or any(
-            _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reached
+            _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reachable_rules
         )
 
     @property
@@ -83,41 +83,43 @@ class FilterChain:
         by_json = rf'"protocol":"{protocol}".*\b{port}\b.*"accept"'
         by_options = rf"-p {protocol} .*\b{port}\b.* -j ACCEPT"
         accepting = re.compile(f"{by_json}|{by_options}")
-        return any(accepting.search(text) for text in self.reached)
+        return any(accepting.search(text) for text in self.reachable_rules)
 
     def _mentions(self, word: str) -> bool:
-        return any(word in text for text in self.reached)
+        return any(word in text for text in self.reachable_rules)
 
 
 def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> tuple[list[FilterChain], list[str]]:
     """The chains at these hooks for packets of these families (IPv4 and 6), and why filters could not be read."""
     chains: list[FilterChain] = []
     unreadable: list[str] = []
-    tables = set()
-    seen: set[str] = set()
+    iptables_tables = set()
+    seen: set[tuple[str, int]] = set()
     for program, family in ((name, family) for name, family in _IPTABLES if family in families):
         path = find_program(f"{program}-save")
         if path is None or (program.endswith("-legacy") and not has_legacy(family)):
             continue
-        kind = os.path.realpath(path) + program.partition("-")[0]
-        if kind in seen:
+        # `iptables` may be a link to `iptables-legacy`.
+        variant = os.path.realpath(path), family
+        if variant in seen:
             continue
-        seen.add(kind)
+        seen.add(variant)
         listing = run([path, "-t", "filter"])
         if not listing.worked:
             unreadable.append(listing.error)
             continue
-        chains += _of_iptables(program, listing.output)
+        chains += _read_iptables(program, listing.output)
         if "nf_tables" in listing.output.partition("\n")[0]:
             # This variant of iptables stores its rules in nftables. Only iptables itself may change them, or it cannot
             # read them any more.
-            tables.add("ip filter" if family == 4 else "ip6 filter")
+            iptables_tables.add("ip filter" if family == 4 else "ip6 filter")
     if find_program("nft"):
         listing = run(["nft", "-j", "list", "ruleset"])
         if listing.worked:
-            chains += [
-                each for each in _of_nftables(listing.output, families) if each.name.rpartition(" ")[0] not in tables
-            ]
+            for chain in _read_nftables(listing.output, families):
+                table, _, _ = chain.name.rpartition(" ")
+                if table not in iptables_tables:
+                    chains.append(chain)
         else:
             unreadable.append(listing.error)
     return [chain for chain in chains if chain.hook in hooks], unreadable
@@ -128,26 +130,29 @@ def has_legacy(family: int) -> bool:
     return "filter" in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
 
 
-def _of_nftables(listed: str, families: Collection[int]) -> Iterator[FilterChain]:
+def _read_nftables(listed: str, families: Collection[int]) -> Iterator[FilterChain]:
     entries: list[Mapping[str, Any]] = orjson.loads(listed).get("nftables") or []
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     for rule in (entry["rule"] for entry in entries if "rule" in entry):
         text = orjson.dumps(rule.get("expr") or []).decode()
         rules[_chain_name(rule, rule["chain"])].append(FilterRule(text, rule.get("comment", ""), rule["handle"]))
-    ignored = {"ip"} if 4 not in families else {"ip6"} if 6 not in families else set()
+    ignored = {name for name, family in (("ip", 4), ("ip6", 6)) if family not in families}
     for chain in (entry["chain"] for entry in entries if "chain" in entry):
-        if chain.get("type") != "filter" or chain["family"] in ignored or chain["table"].startswith(OWN_TABLES):
+        is_own = chain["table"].startswith(MESH_PREFIX)
+        if chain.get("type") != "filter" or chain["family"] in ignored or is_own:
             continue
         name = _chain_name(chain, chain["name"])
-        reached = _reached(name, rules, partial(_chain_name, chain))
-        yield FilterChain("nft", name, chain["hook"], chain.get("policy", "accept"), tuple(rules[name]), reached)
+        reachable_rules = _reachable_rules(name, rules, partial(_chain_name, chain))
+        yield FilterChain(
+            "nft", name, chain["hook"], chain.get("policy", "accept"), tuple(rules[name]), reachable_rules
+        )
 
 
 def _chain_name(table: Mapping[str, Any], chain: str) -> str:
     return f"{table['family']} {table['table']} {chain}"
 
 
-def _of_iptables(program: str, saved: str) -> Iterator[FilterChain]:
+def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:
     rules: dict[str, list[FilterRule]] = defaultdict(list)
     policies = dict(re.findall(r"^:(\S+) (\S+)", saved, re.MULTILINE))
     for line in saved.splitlines():
@@ -156,11 +161,13 @@ def _of_iptables(program: str, saved: str) -> Iterator[FilterChain]:
             rules[line.split()[1]].append(FilterRule(line, (comment[1] or comment[2]) if comment else ""))
     for name, policy in policies.items():
         if policy != "-":
-            reached = _reached(name, rules, str)
-            yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reached)
+            reachable_rules = _reachable_rules(name, rules, str)
+            yield FilterChain(program, name, name.lower(), policy.lower(), tuple(rules[name]), reachable_rules)
 
 
-def _reached(chain: str, rules: Mapping[str, list[FilterRule]], full_name: Callable[[str], str]) -> tuple[str, ...]:
+def _reachable_rules(
+    chain: str, rules: Mapping[str, list[FilterRule]], full_name: Callable[[str], str]
+) -> tuple[str, ...]:
     """The text of all rules in this chain and in the chains to which it leads. `full_name` adds the table to the name
     of a chain."""
     pending, visited = [chain], {chain}

@@ -1,13 +1,15 @@
-"""Sends echo requests to members through a mesh interface, and collects the replies later.
+"""Sends ICMPv6 echo requests (RFC 4443, section 4), like ping(8), which may not be installed.
 
-Each request contains the time at which it was sent, and the kernel records when the reply arrives. So nothing has to
-wait for the reply. Packets have exactly the requested size: neither this host nor a router fragments them.
+- `Echo` tests whether one address answers. It needs no privilege, so `smeg-cli` can use it.
+- `Pings` measures the round-trip times and packet sizes of the paths to members.
 
-Source: RFC 4443, section 4.
+The rules of a mesh let both kinds pass.
 """
 
 from __future__ import annotations
 
+import os
+import select
 import socket
 import struct
 import time
@@ -16,17 +18,20 @@ from ipaddress import IPv6Address
 
 from smeg.edges.system.sockets import accept_only_icmp6_type
 
+SELF_TEST = b"smeg"
+"""The first bytes of the data of an `Echo`."""
 IDENTIFIER = 0x534D
-"""The identifier in the header of these echo requests. `traffic_sample` uses it to ignore them."""
-_REQUEST, _REPLY = 128, 129
+"""The identifier in the header of `Pings`. `traffic_sample` uses it to ignore them."""
+_REQUEST = 128
+_REPLY = 129
 _HEADER = struct.Struct("!BBHHH")
-"""Type, code, checksum, identifier, sequence."""
+"""Type, code, checksum, identifier, sequence. The kernel fills in the checksum."""
 _BODY = struct.Struct("!Qd")
 """The number of the request, and when it was sent, in seconds since 1970."""
 _IPV6_HEADER = 40
-_IPV6_MTU_DISCOVER, _PROBE = 23, 3
-"""From linux/in6.h. IPV6_PMTUDISC_PROBE: send packets up to the interface's MTU, and ignore the
-known path MTU."""
+_IPV6_MTU_DISCOVER = 23
+_IPV6_PMTUDISC_PROBE = 3
+"""From linux/in6.h: send packets up to the interface's MTU, and ignore the known path MTU."""
 _STAMP = struct.Struct("@qq")
 _SO_TIMESTAMPNS = 35
 """From asm-generic/socket.h: the kernel adds the time of arrival to each reply."""
@@ -35,8 +40,72 @@ _MAX_REPLIES = 256
 """The most replies that are read at a time."""
 
 
+class Echo:
+    """An echo request to one address. It may be sent several times. Without permission to open a socket for it, no
+    reply ever comes."""
+
+    def __init__(self, address: str, source: str = "::") -> None:
+        """`source` is the address of this host from which the request is sent."""
+        self._to = (address, 0)
+        self._data = SELF_TEST + os.urandom(12)
+        self.socket: socket.socket | None = None
+        with suppress(OSError):
+            self.socket = _open_any_socket()
+            self.socket.bind((source, 0))
+
+    def send(self) -> bool:
+        """Send the request. Returns False if the kernel has no route to the address, or the socket could not be
+        opened."""
+        with suppress(OSError):
+            if self.socket is not None:
+                self.socket.sendto(_HEADER.pack(_REQUEST, 0, 0, 0, 1) + self._data, self._to)
+                return True
+        return False
+
+    def answered(self) -> bool:
+        """Whether the reply has arrived. Never blocks."""
+        while self.socket is not None:
+            try:
+                answer = self.socket.recv(_MAX_PACKET, socket.MSG_DONTWAIT)
+            except OSError:
+                return False
+            # A raw socket also receives the replies to other programs.
+            if answer[0] == _REPLY and answer[_HEADER.size :] == self._data:
+                return True
+        return False
+
+    def close(self) -> None:
+        if self.socket is not None:
+            self.socket.close()
+
+
+def echoes(address: str, seconds: float, source: str = "::") -> float | None:
+    """The round-trip time in seconds. None if no reply came in time, or if this user may not send echo requests."""
+    echo = Echo(address, source)
+    started = time.monotonic()
+    try:
+        if not echo.send():
+            return None
+        while (left := started + seconds - time.monotonic()) > 0 and echo.socket is not None:
+            select.select([echo.socket], [], [], left)
+            if echo.answered():
+                return time.monotonic() - started
+    finally:
+        echo.close()
+    return None
+
+
+def _open_any_socket() -> socket.socket:
+    """A ping socket if the host allows them to this user, and otherwise a raw socket."""
+    try:
+        return socket.socket(socket.AF_INET6, socket.SOCK_DGRAM, socket.IPPROTO_ICMPV6)
+    except OSError:
+        return socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+
+
 class Pings:
-    """Without CAP_NET_RAW nothing is sent."""
+    """Sends requests through a mesh interface, unfragmented, and collects the replies later. Each request contains the
+    time at which it was sent, and the kernel records when the reply arrives. Without CAP_NET_RAW nothing is sent."""
 
     def __init__(self, interface: str) -> None:
         self._interface = interface
@@ -47,7 +116,6 @@ class Pings:
         body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER - _HEADER.size, b"\0")
         # An echo request that cannot be sent counts as lost.
         with suppress(OSError):
-            # The kernel fills in the checksum.
             self._open().sendto(_HEADER.pack(_REQUEST, 0, 0, IDENTIFIER, number & 0xFFFF) + body, (str(to), 0))
 
     def answers(self) -> list[tuple[IPv6Address, int, float]]:
@@ -81,7 +149,7 @@ class Pings:
             try:
                 made.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
                 made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-                made.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _PROBE)
+                made.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _IPV6_PMTUDISC_PROBE)
                 accept_only_icmp6_type(made, _REPLY)
             except OSError:
                 made.close()

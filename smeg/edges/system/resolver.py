@@ -62,7 +62,7 @@ class Resolver:
         known = tuple(each for each in self.endpoints(endpoints, now) if not links.is_own(each.host))
         if len(known) < 2:
             return known
-        return tuple(sorted(known, key=lambda each: (not links.is_on_link(each.host), not self._routed(each, now))))
+        return tuple(sorted(known, key=lambda each: (not links.is_on_link(each.host), not self._has_route(each, now))))
 
     def is_own(self, host: str, now: float) -> bool:
         """Whether this is an address of this host."""
@@ -70,7 +70,8 @@ class Resolver:
 
     def _own_links(self, now: float) -> LocalNetworks:
         if now - self._links_read_at >= ROUTE_CACHE_TIME:
-            self._links, self._links_read_at = read_local_networks(), now
+            self._links = read_local_networks()
+            self._links_read_at = now
         return self._links
 
     def own_endpoints(self, port: int) -> tuple[Endpoint, ...]:
@@ -95,27 +96,27 @@ class Resolver:
                 found.append(endpoint)
             else:
                 found += [Endpoint(address, endpoint.port) for address in self._cached_addresses(endpoint.host, now)]
-        if self._routed(_IPV4_OUTSIDE, now) or all(":" in each.host or self._routed(each, now) for each in found):
+        if self._has_route(_IPV4_OUTSIDE, now) or all(":" in each.host or self._has_route(each, now) for each in found):
             return tuple(found)
-        return self._translated(found, now)
+        return self._through_nat64(found, now)
 
-    def _translated(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
+    def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """For a host that has only IPv6: replaces each IPv4 address by the addresses at which a NAT64 forwards to
         it."""
         translators = nat64.prefixes(self._cached_addresses(nat64.NAME, now))
-        if nat64.NAME not in self._names and not any(self._routed(each, now) for each in known):
+        if nat64.NAME not in self._names and not any(self._has_route(each, now) for each in known):
             # The first lookup of the translator is still running. A connection to one of these addresses would fail
             # now.
             return ()
         found: list[Endpoint] = []
         for each in known:
-            hosts = () if self._routed(each, now) else tuple(nat64.reached_at(each.host, translators))
+            hosts = () if self._has_route(each, now) else tuple(nat64.reached_at(each.host, translators))
             found += [Endpoint(host, each.port) for host in hosts] or [each]
         return tuple(dict.fromkeys(found))
 
     def in_order(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """Like `endpoints`, but those to which the kernel has a route come first, because no error is reported for the
-        others.
+        """Like `endpoints`, but those to which the kernel has a route come first, because a connection to the others
+        would fail without an error.
 
         If there are both IPv4 and IPv6 addresses, those without a NAT on the way come first. Then the other end sees an
         address that this host publishes, and can tell whether it can connect to it.
@@ -124,7 +125,7 @@ class Resolver:
         if len(known) < 2:
             return known
         both = len({":" in each.host for each in known}) > 1
-        return tuple(sorted(known, key=lambda each: (not self._routed(each, now), both and is_translated(each))))
+        return tuple(sorted(known, key=lambda each: (not self._has_route(each, now), both and is_translated(each))))
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
@@ -160,10 +161,12 @@ class Resolver:
             self._pending.discard(host)
             while len(self._names) > MAX_CACHED:
                 self._names.popitem(last=False)
-        if (addresses or before is None) and addresses != before and not self._closed:
+        is_first_result = before is None
+        has_new_addresses = bool(addresses) and addresses != before
+        if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
 
-    def _routed(self, endpoint: Endpoint, now: float) -> bool:
+    def _has_route(self, endpoint: Endpoint, now: float) -> bool:
         checked_at, found = self._routes.get(endpoint, (-ROUTE_CACHE_TIME, False))
         if now - checked_at >= ROUTE_CACHE_TIME:
             found = reachable(endpoint)

@@ -75,27 +75,28 @@ class Systemd:
     def at_boot(self) -> bool:
         """Whether the program can start at boot. systemd keeps the list of such units in `/etc`, which may be
         read-only."""
-        return can_write(_ENABLED) and not self._file().startswith(str(_BOOTED))
+        return can_write(_ENABLED) and not self._unit_file().startswith(str(_BOOTED))
 
     def keep(self) -> None:
         """Start the program at every boot from now on, if possible."""
-        self._refresh()
+        self._install_units()
         if self.at_boot:
             _systemctl("enable", self._unit)
 
     def start(self) -> None:
         self.keep()
-        self._begin("start")
+        self._launch("start")
 
     def restart(self) -> None:
-        self._refresh()
+        self._install_units()
         if _query("is-enabled", self._unit) == "enabled":
             # An earlier version may have had fewer units.
             _systemctl("enable", self._unit)
-        self._begin("restart")
+        self._launch("restart")
 
-    def _begin(self, how: str) -> None:
-        """Have systemd start the program, and wait until it works. Raises `LocalError` with the reason if it failed."""
+    def _launch(self, how: str) -> None:
+        """Run `systemctl start` or `restart`, which waits until the program works. Raises `LocalError` with the reason
+        if it failed."""
         try:
             _systemctl(how, self._unit)
         except LocalError:
@@ -118,22 +119,22 @@ class Systemd:
 
     @property
     def installed(self) -> bool:
-        return bool(self._file())
+        return bool(self._unit_file())
 
     @property
     def runs(self) -> bool:
         return _query("is-active", self._unit) == "active"
 
-    def _file(self) -> str:
+    def _unit_file(self) -> str:
         """The path of the unit file that systemd uses; empty if it has none."""
         return _query("show", "--property=FragmentPath", "--value", self._unit)
 
-    def _refresh(self) -> None:
+    def _install_units(self) -> None:
         # Files in /run are lost at a restart of the machine, so they are the second choice.
         folder = UNITS if can_write(UNITS) else _BOOTED
         # Replace only a unit that smegmesh wrote here itself. A unit of an administrator or a package elsewhere stays
         # unchanged.
-        if self._file() not in ("", str(folder / self._unit)):
+        if self._unit_file() not in ("", str(folder / self._unit)):
             return
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
         changed = {own: text for own, text in texts.items() if not own.exists() or own.read_text() != text}
@@ -190,15 +191,15 @@ class Background:
 
     def restart(self) -> None:
         """SIGUSR1 ends the daemon, and leaves the tunnels and everything else for the next one."""
-        self._end(signal.SIGUSR1)
+        self._stop(signal.SIGUSR1)
         self.start()
 
     def remove(self) -> bool:
         """Shut the daemon down. Returns whether it was running."""
-        return self._end(signal.SIGINT)
+        return self._stop(signal.SIGINT)
 
-    def _end(self, how: signal.Signals) -> bool:
-        pid = _listener(self._control)
+    def _stop(self, how: signal.Signals) -> bool:
+        pid = _listener_pid(self._control)
         if pid is None:
             return False
         if process := OtherProcess.find(pid):
@@ -227,16 +228,16 @@ Service = Systemd | Background
 
 def service(control: Path, log: Path) -> Service:
     """The service manager that runs smeg-node on this machine."""
-    return Systemd() if _booted() else Background(control, log)
+    return Systemd() if _systemd_runs() else Background(control, log)
 
 
-def _booted() -> bool:
+def _systemd_runs() -> bool:
     return _BOOTED.is_dir() and shutil.which("systemctl") is not None
 
 
 def api_service() -> Systemd | None:
     """The service manager for smeg-api; None if there is none."""
-    return Systemd(API) if _booted() else None
+    return Systemd(API) if _systemd_runs() else None
 
 
 def make_api_user() -> bool:
@@ -268,7 +269,7 @@ def add_to_group(user: str, group: str) -> bool:
     return new
 
 
-def _listener(path: Path) -> int | None:
+def _listener_pid(path: Path) -> int | None:
     """The PID of the process that listens on a Unix socket; None if there is none."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
         client.settimeout(1.0)

@@ -11,7 +11,8 @@ from contextlib import suppress
 
 from smeg.edges.system.interfaces import ipv6_addresses
 
-READY, STOPPING = "READY=1", "STOPPING=1"
+READY = "READY=1"
+STOPPING = "STOPPING=1"
 READY_TIMEOUT = 10.0
 """seconds that a start may wait until addresses are usable."""
 POLL_EVERY = 0.05

@@ -11,8 +11,12 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from smeg.model.device import MARK
 
-LOAD_BYTE, LOAD_TWO_BYTES, JUMP_IF_EQUAL, RETURN_LENGTH = 0x30, 0x28, 0x15, 0x06
-"""Operations of classic BPF (linux/bpf_common.h)."""
+# Operations of classic BPF (linux/bpf_common.h).
+LOAD_BYTE = 0x30
+LOAD_TWO_BYTES = 0x28
+JUMP_IF_EQUAL = 0x15
+RETURN_LENGTH = 0x06
+
 Instruction = tuple[int, int, int, int]
 """The operation, the instructions to skip if a comparison is true and if it is false, and the operand."""
 _SO_ATTACH_FILTER = 26
@@ -35,12 +39,12 @@ def parse_address(host: str) -> IPv4Address | IPv6Address | None:
     return (address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address
 
 
-def underlay_socket(family: socket.AddressFamily, kind: int, mark: int = MARK) -> socket.socket:
+def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     """A socket whose packets bypass all meshes, because they have the same firewall mark as WireGuard's own. Without
     the privilege to set a mark, it is an ordinary socket."""
     made = socket.socket(family, kind)
     with suppress(PermissionError):
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, mark)
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
     return made
 
 

@@ -1,13 +1,16 @@
-"""Reads the files of /proc and /sys, and changes the kernel's settings for forwarding packets."""
+"""Reads the files of /proc and /sys, and changes the kernel's network settings."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 
 from smeg.errors import LocalError
 from smeg.model.forwarding import Forwarding, Setting
 
 CONF = Path("/proc/sys/net/ipv6/conf")
+_IPV4 = Path("/proc/sys/net/ipv4")
+_DEFAULT_EPHEMERAL_PORT = 32768
 _ALSO_AS_ROUTER = "2"
 
 
@@ -32,11 +35,25 @@ def turn_on(setting: Setting, interface: str) -> None:
             _write(CONF / interface / "force_forwarding", "1")
         case Setting.HOST:
             # A host that forwards packets ignores router advertisements by default, and would lose a default route that
-            # it has from one. The value 2 makes it accept them all the same.
+            # it has from one. The value 2 makes it still accept them.
             for folder in sorted(CONF.iterdir()):
                 if read_kernel_file(folder / "accept_ra") == "1":
                     _write(folder / "accept_ra", _ALSO_AS_ROUTER)
             _write(CONF / "all" / "forwarding", "1")
+
+
+def first_ephemeral_port() -> int:
+    """The lowest port that the kernel gives to outgoing connections, in both families."""
+    ports = read_kernel_file(_IPV4 / "ip_local_port_range").split()
+    return int(ports[0]) if ports else _DEFAULT_EPHEMERAL_PORT
+
+
+def set_ipv4_sysctl(name: str, value: str) -> None:
+    """Change a setting below /proc/sys/net/ipv4. Errors are ignored."""
+    path = _IPV4 / name
+    with suppress(OSError):
+        if path.read_text().strip() != value:
+            path.write_text(value)
 
 
 def _write(path: Path, value: str) -> None:

@@ -12,14 +12,14 @@ from smeg.edges.system.sockets import underlay_socket
 
 
 class TcpProbe:
-    """`mark` is the firewall mark that keeps the connections out of this host's own tunnels."""
+    """The connections bypass this host's own tunnels."""
 
-    def __init__(self, targets: Iterable[PublicEndpoint], mark: int) -> None:
+    def __init__(self, targets: Iterable[PublicEndpoint]) -> None:
         self._sockets: list[socket.socket] = []
         self.reached = False
         """Whether a connection has been established."""
         for target in targets:
-            self._dial(target, mark)
+            self._dial(target)
 
     def poll(self) -> bool:
         """Check the connections. Returns whether the attempt is over: one has been established, or all have failed."""
@@ -37,14 +37,15 @@ class TcpProbe:
             one.close()
         self._sockets.clear()
 
-    def _dial(self, target: PublicEndpoint, mark: int) -> None:
-        one = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK, mark)
+    def _dial(self, target: PublicEndpoint) -> None:
+        one = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         self._sockets.append(one)
         error = one.connect_ex((target.host, target.port or 0))
         if error != errno.EINPROGRESS:
             self._end(one, error)
 
     def _end(self, one: socket.socket, error: int) -> None:
-        self.reached |= error == 0
+        if not error:
+            self.reached = True
         self._sockets.remove(one)
         one.close()

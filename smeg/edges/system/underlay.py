@@ -25,7 +25,7 @@ from smeg.edges.system.interfaces import (
     ipv6_addresses,
     is_internal,
 )
-from smeg.edges.system.nameservers import ask_outside
+from smeg.edges.system.nameservers import resolve_bypassing_exit
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.errors import LocalError
 from smeg.public_addresses import is_public
@@ -37,8 +37,9 @@ MAX_RESOLVING = 8
 """The most lookups at the same time. If the resolver hangs, each lookup keeps its thread until the resolver gives
 up."""
 
-_IPV6_ADDR_PREFERENCES, _PREFER_PERMANENT = 72, 2
-"""From linux/in6.h. IPV6_PREFER_SRC_PUBLIC: prefer a permanent source address to a temporary one."""
+_IPV6_ADDR_PREFERENCES = 72
+_IPV6_PREFER_SRC_PUBLIC = 2
+"""From linux/in6.h: prefer a permanent source address to a temporary one."""
 _OUTSIDE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _ANY_PORT = 9
@@ -54,10 +55,9 @@ def local_addresses() -> tuple[str, ...]:
     tunnel, these are the addresses of all interfaces. Addresses of tunnels and container bridges, and temporary ones,
     are used only if there are no others.
     """
-    four, six = _source_of(socket.AF_INET), _source_of(socket.AF_INET6)
-    return tuple(
-        str(address) for address in (*_publishable(ipv4_addresses(), four), *_publishable(ipv6_addresses(), six))
-    )
+    ipv4 = _publishable(ipv4_addresses(), _internet_source(socket.AF_INET))
+    ipv6 = _publishable(ipv6_addresses(), _internet_source(socket.AF_INET6))
+    return tuple(map(str, (*ipv4, *ipv6)))
 
 
 def _publishable(
@@ -68,12 +68,11 @@ def _publishable(
     useful = [each for each in possible if not is_internal(each.interface)]
     found: list[IPv4Address | IPv6Address] = [each.address for each in useful]
     if source is not None:
-        # `ipv4_addresses` lists only the first address of each interface. So an address that is not listed is a further
-        # one.
-        listed_elsewhere = {each.address for each in listed} - set(found)
+        # A source that is not listed at all is fine, because `ipv4_addresses` has only one address per interface.
+        unsuitable = {each.address for each in listed} - set(found)
         # Some hosts have IPv6 only through a tunnel. Then its address is the only public one, and is used.
         only_public = is_public(source) and not any(map(is_public, found))
-        if source not in listed_elsewhere or (only_public and source in {each.address for each in possible}):
+        if source not in unsuitable or (only_public and source in {each.address for each in possible}):
             return [source]
     permanent: list[IPv4Address | IPv6Address] = [each.address for each in useful if not each.temporary]
     return list(dict.fromkeys(permanent or found or [each.address for each in possible]))
@@ -163,7 +162,7 @@ def leads_into_mesh(host: str) -> bool:
     return any(each.in_mesh and each.address == source for each in ipv6_addresses())
 
 
-def _source_of(family: socket.AddressFamily) -> IPv4Address | IPv6Address | None:
+def _internet_source(family: socket.AddressFamily) -> IPv4Address | IPv6Address | None:
     return source_address(Endpoint(_OUTSIDE[family], _ANY_PORT))
 
 
@@ -174,7 +173,7 @@ def source_address(endpoint: Endpoint) -> IPv4Address | IPv6Address | None:
         address = ip_address(endpoint.host)
         with underlay_socket(family_of(endpoint.host), socket.SOCK_DGRAM) as probe:
             if address.version == 6:
-                probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _PREFER_PERMANENT)
+                probe.setsockopt(socket.IPPROTO_IPV6, _IPV6_ADDR_PREFERENCES, _IPV6_PREFER_SRC_PUBLIC)
             probe.connect((endpoint.host, endpoint.port))
             return ip_address(probe.getsockname()[0].partition("%")[0])
     except (OSError, ValueError, OverflowError):
@@ -195,8 +194,8 @@ def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | str]) -> None:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
         answers.put(tuple(dict.fromkeys(_literals(found))) or "no usable address")
     except socket.gaierror as error:
-        # No server has answered, perhaps because an exit is gone that should carry the queries.
-        outside = ask_outside(host) if error.errno == socket.EAI_AGAIN else ()
+        # EAI_AGAIN: no server has answered, perhaps because the queries take an exit that is gone.
+        outside = resolve_bypassing_exit(host) if error.errno == socket.EAI_AGAIN else ()
         answers.put(outside or error.strerror or "not a host name")
     except (OSError, UnicodeError) as error:
         answers.put(getattr(error, "strerror", None) or "not a host name")

@@ -1,21 +1,19 @@
-"""This host's IPv4 address in a mesh, and its IPv4 routes into the mesh."""
+"""Sets this host's IPv4 address in each mesh, and its IPv4 routes to members and shared networks, with `ip`."""
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
-from pathlib import Path
 from typing import Any
 
 import orjson
 
 from smeg.edges.system.address_guard import AddressGuard
 from smeg.edges.system.commands import run
-from smeg.edges.system.interfaces import MESH_PREFIX, ipv4_addresses
-from smeg.edges.wireguard.policy_routing import GOSSIP_RULE, HOST_RULE, PROTOCOL, UNMARKED_RULE
-from smeg.edges.wireguard.routes import METRIC
+from smeg.edges.system.host_routes import PROTOCOL
+from smeg.edges.system.interfaces import ipv4_addresses, mesh_interfaces
+from smeg.edges.system.sysctls import set_ipv4_sysctl
+from smeg.edges.wireguard.routes import GOSSIP_RULE, HOST_RULE, METRIC, UNMARKED_RULE
 from smeg.model.device import MARK
 from smeg.model.exits import GOSSIP_DSCP
 from smeg.model.host_plan import Attachment
@@ -28,10 +26,6 @@ _RULES = (
     f"priority {GOSSIP_RULE} tos {GOSSIP_DSCP << 2:#x} lookup main",
     f"priority {UNMARKED_RULE} not fwmark {MARK} lookup {SHARED_TABLE}",
 )
-HOST = 32
-"""The prefix length of an address in a mesh."""
-_USUAL_CLIENT_PORT = 32768
-_SYSCTLS = Path("/proc/sys/net/ipv4")
 
 
 class HostIpv4:
@@ -43,38 +37,34 @@ class HostIpv4:
         self._has_shared_routes = True
         """Whether there may be routes to shared networks. An earlier daemon may have left some."""
 
-    def keep(self, attachments: Iterable[Attachment], detached: Iterable[str]) -> None:
-        """Have IPv4 in exactly these meshes. `detached` are the interfaces of the others."""
-        self.forget_gone()
-        for interface in filter(_is_connected, detached):
-            disconnect(interface)
+    def ensure(self, attachments: Iterable[Attachment], detached: Iterable[str]) -> None:
+        """Give this host IPv4 in exactly these meshes. `detached` are the interfaces of the other meshes."""
+        self.remove_unused_guards()
+        for interface in filter(_is_attached, detached):
+            _detach(interface)
             self._guards.pop(interface, AddressGuard(interface, "ip")).close()
         existing = mesh_interfaces()
         shared: dict[IPv4Network, str] = {}
         for each in (each for each in attachments if each.interface in existing):
             self._guards.setdefault(each.interface, AddressGuard(each.interface, "ip")).keep([each.address])
-            _connect(each)
+            _attach(each)
             # If two meshes have the same network, the first one counts.
             shared = dict.fromkeys(each.shared, each.interface) | shared
         if shared or self._has_shared_routes:
-            route_shared(shared)
+            set_shared_routes(shared)
         self._has_shared_routes = bool(shared)
 
-    def forget_gone(self) -> None:
+    def remove_unused_guards(self) -> None:
         """Remove the filters of interfaces that no longer exist."""
         for interface in self._guards.keys() - mesh_interfaces():
             self._guards.pop(interface).close()
 
 
-def mesh_interfaces() -> set[str]:
-    return {name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX)}
-
-
-def _connect(attachment: Attachment) -> None:
+def _attach(attachment: Attachment) -> None:
     """Set the address, and the routes to the members and static clients."""
     name, own, network = attachment.interface, attachment.address, attachment.network
     commands = []
-    for address in _addresses(name):
+    for address in _own_addresses(name):
         if address != own:
             commands.append(f"address del {address}/32 dev {name}")
         if address not in network:
@@ -85,20 +75,20 @@ def _connect(attachment: Attachment) -> None:
     commands.append(f"address replace {own}/32 dev {name}")
     networks = [network, *([attachment.static_clients] if attachment.static_clients is not None else [])]
     commands += [f"route replace {each} dev {name} metric {METRIC} proto {PROTOCOL}" for each in networks]
-    apply(commands)
+    run_ip_batch(commands)
     # Answers may come by this interface, although the host's own routes lead to the sender by another.
-    set_sysctl(f"conf/{name}/rp_filter", "2")
+    set_ipv4_sysctl(f"conf/{name}/rp_filter", "2")
 
 
-def route_shared(interfaces: Mapping[IPv4Network, str]) -> None:
-    """Have routes to exactly these shared networks, in a table of their own, and the rules that lead there.
+def set_shared_routes(interfaces: Mapping[IPv4Network, str]) -> None:
+    """Route exactly these shared networks through these interfaces, in a table of their own.
 
-    The host's own routes come first, but for very wide ones such as the default route. So a host reaches the networks
+    The host's own routes come first, except very wide ones such as the default route. So a host reaches the networks
     that it is in directly. Packets of WireGuard and of gossip never take these routes, because the tunnel to the member
     may itself lead through such a network."""
-    routed = {IPv4Network(row["dst"]) for row in _listed("route", "show", "table", str(SHARED_TABLE))}
+    routed = {IPv4Network(row["dst"]) for row in _ip_json("route", "show", "table", str(SHARED_TABLE))}
     table = f"table {SHARED_TABLE} proto {PROTOCOL}"
-    apply(
+    run_ip_batch(
         [
             *(f"rule {'add' if interfaces else 'del'} {rule} protocol {PROTOCOL}" for rule in _RULES),
             *(f"route replace {network} dev {name} {table}" for network, name in sorted(interfaces.items())),
@@ -107,44 +97,29 @@ def route_shared(interfaces: Mapping[IPv4Network, str]) -> None:
     )
 
 
-def _addresses(interface: str) -> list[IPv4Address]:
+def _own_addresses(interface: str) -> list[IPv4Address]:
     """The addresses that this module has set. People may have added others."""
-    found = (each for row in _listed("address", "show", "dev", interface) for each in row["addr_info"])
-    addresses = [IPv4Address(each["local"]) for each in found if each["prefixlen"] == HOST]
+    found = (each for row in _ip_json("address", "show", "dev", interface) for each in row["addr_info"])
+    addresses = [IPv4Address(each["local"]) for each in found if each["prefixlen"] == 32]
     return [address for address in addresses if is_private(IPv4Network(address))]
 
 
-def _listed(*command: str) -> list[dict[str, Any]]:
+def _ip_json(*command: str) -> list[dict[str, Any]]:
     """The answer of `ip`. Nothing if it failed."""
     found: list[dict[str, Any]] = orjson.loads(run(["ip", "-4", "-json", *command]).output or "[]")
     return found
 
 
-def _is_connected(interface: str) -> bool:
+def _is_attached(interface: str) -> bool:
     return any(each.interface == interface and is_private(IPv4Network(each.address)) for each in ipv4_addresses())
 
 
-def disconnect(interface: str) -> None:
+def _detach(interface: str) -> None:
     """Remove the IPv4 address of a mesh interface, and the routes to its members."""
     addresses = (f"address flush dev {interface} to {network}" for network in PRIVATE)
-    apply([*addresses, f"route flush dev {interface} proto {PROTOCOL}"])
+    run_ip_batch([*addresses, f"route flush dev {interface} proto {PROTOCOL}"])
 
 
-def apply(commands: Iterable[str]) -> None:
+def run_ip_batch(commands: Iterable[str]) -> None:
     """Run commands of `ip -4`. Some of them fail because what they do is done already."""
     run(["ip", "-4", "-force", "-batch", "-"], "".join(f"{command}\n" for command in commands))
-
-
-def first_client_port() -> int:
-    """The lowest port that the kernel gives to programs that connect to others, in both families."""
-    try:
-        return int((_SYSCTLS / "ip_local_port_range").read_text().split()[0])
-    except OSError:
-        return _USUAL_CLIENT_PORT
-
-
-def set_sysctl(name: str, value: str) -> None:
-    path = _SYSCTLS / name
-    with suppress(OSError):
-        if path.read_text().strip() != value:
-            path.write_text(value)

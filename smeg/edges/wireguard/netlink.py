@@ -1,6 +1,7 @@
 """Sends requests to the kernel by netlink, on a blocking socket, and encodes and decodes their attributes.
 
 `rtnetlink` has the messages about links, addresses and routes, and `kernel` those about WireGuard. Source: netlink(7).
+pyroute2's own sockets are not used, because they need an event loop of asyncio in each thread.
 """
 
 from __future__ import annotations
@@ -12,39 +13,35 @@ import struct
 import sys
 from collections.abc import Iterable, Iterator
 
-CHANGE = 0x005
-CREATE = CHANGE | 0x600
-APPEND = CHANGE | 0xC00
-GET = 0x001
-DUMP = 0x301
-"""The flags of each kind of request. `CHANGE` sets or removes an object, and is acknowledged. `CREATE` fails if the
-object exists. `GET` asks for one object, `DUMP` for a list."""
+from pyroute2 import netlink as nl
 
-U16, U32 = struct.Struct("=H"), struct.Struct("=I")
+CHANGE = nl.NLM_F_REQUEST | nl.NLM_F_ACK
+"""The flags of a request that sets or removes an object."""
+CREATE = CHANGE | nl.NLM_F_CREATE | nl.NLM_F_EXCL
+APPEND = CHANGE | nl.NLM_F_CREATE | nl.NLM_F_APPEND
+GET = nl.NLM_F_REQUEST
+DUMP = nl.NLM_F_REQUEST | nl.NLM_F_DUMP
+
+U16 = struct.Struct("=H")
+U32 = struct.Struct("=I")
 Attributes = dict[int, memoryview]
 """Values by the type of their attribute."""
 
 _ATTRIBUTE = struct.Struct("=HH")
 """The length and the type of an attribute."""
-_NESTED = 0x8000
 _TYPE_BITS = 0x3FFF
 _HEADER = struct.Struct("=IHHII")
 HEADER_BYTES = _HEADER.size
 _ERROR_NUMBER = struct.Struct("=i")
-_IS_ERROR = 2
-_IS_DONE = 3
-_HAS_MORE = 0x002
-_DUMP_INTERRUPTED = 0x010
 
-_LONGEST_ANSWER = 1 << 16
+_RECEIVE_BUFFER = 1 << 16
 """bytes. The kernel puts at most 32 KiB into one answer."""
 _TIMEOUT = 30.0
 """seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
 _ATTEMPTS = 5
 """The most attempts to read a list that changes meanwhile."""
 
-_SOL_NETLINK = 270
-_STRICT = 12
+_NETLINK_GET_STRICT_CHK = 12
 
 
 class Netlink:
@@ -63,7 +60,7 @@ class Netlink:
     def filter_dumps(self) -> None:
         """Have the kernel filter lists by the fields of the request. Kernels before 4.20 cannot, and list all."""
         try:
-            self._socket.setsockopt(_SOL_NETLINK, _STRICT, 1)
+            self._socket.setsockopt(nl.SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         except OSError as error:
             if error.errno != errno.ENOPROTOOPT:
                 raise
@@ -85,21 +82,21 @@ class Netlink:
         found: list[memoryview] = []
         complete = True
         for kind, flags, message in self._received():
-            complete = complete and not flags & _DUMP_INTERRUPTED
-            if kind in (_IS_ERROR, _IS_DONE):
+            complete = complete and not flags & nl.NLM_F_DUMP_INTR
+            if kind in (nl.NLMSG_ERROR, nl.NLMSG_DONE):
                 code = _ERROR_NUMBER.unpack_from(message, HEADER_BYTES)[0] if message[HEADER_BYTES:] else 0
                 if code < 0:
                     raise OSError(-code, os.strerror(-code))
                 break
             found.append(message)
-            if not flags & _HAS_MORE:
+            if not flags & nl.NLM_F_MULTI:
                 break
         return found, complete
 
     def _received(self) -> Iterator[tuple[int, int, memoryview]]:
         """The type, the flags and the bytes of each message that answers the last request."""
         while True:
-            data = memoryview(self._socket.recv(_LONGEST_ANSWER))
+            data = memoryview(self._socket.recv(_RECEIVE_BUFFER))
             start = 0
             while start + _HEADER.size <= len(data):
                 length, kind, flags, sequence, _ = _HEADER.unpack_from(data, start)
@@ -114,7 +111,7 @@ def attribute(kind: int, value: bytes) -> bytes:
 
 
 def nested(kind: int, values: Iterable[bytes]) -> bytes:
-    return attribute(kind | _NESTED, b"".join(values))
+    return attribute(kind | nl.NLA_F_NESTED, b"".join(values))
 
 
 def attributes(data: memoryview) -> Iterator[tuple[int, memoryview]]:

@@ -1,53 +1,69 @@
-"""The IPv6 routes of mesh interfaces, and the routing rules that lead to their tables.
+"""The IPv6 routes of mesh interfaces, and the routing rules that lead to their tables. `docs/routing.md` explains each
+rule, and `rtnetlink` sends the requests to the kernel.
 
-smegmesh marks its routes and rules with a protocol number. Others are never changed, and where possible the kernel does
-not even list them, because a router may have a million routes.
+| Table | Routes |
+|---|---|
+| `MAIN_TABLE` | into the meshes themselves |
+| `OVERLAY_TABLE` | the same, while they must not be in the main table (see below) |
+| `UNMARKED_TABLE` | through the meshes to other networks and to exits; WireGuard's own marked packets skip it |
+| `own_table(index)` | for packets from one interface's own addresses |
 
-Besides the main table, there is one table that all meshes share, which WireGuard's own marked packets skip. Each
-interface also has a table for packets from its own addresses. A rule exists exactly while its table has routes. So no
-daemon owns a rule: `settle` adds missing rules and removes those that are no longer needed, including those that a
-killed daemon left.
+A rule exists exactly while its table has routes. So no daemon owns a rule: `settle` adds missing rules and removes
+unneeded ones, including those that a killed daemon left. Routes and rules of other programs are never changed.
 
-Routes into the meshes themselves are usually in the main table. They have a table of their own while a member offers a
-network in which this host has an address. Then requests to this address come from the mesh through that member, and the
-WireGuard of the node that asks accepts the answers only from that member. So the answers must be sent as if there were
-no mesh: by the main table, without routes into a mesh.
+The host's own traffic does not change. If a packet has a source address of this host outside the meshes, or if the host
+forwards it for a network with public addresses, a `goto` skips all of these rules.
+
+`OVERLAY_TABLE` is used while a member offers a network in which this host has an address. Requests to this address then
+come through that member, and the WireGuard of the node that asks accepts the answers only from that member. So the
+answers must be routed as if there were no mesh: by a main table without routes into a mesh.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
 from threading import Lock
 
+from smeg.edges.system.host_routes import PROTOCOL as PROTOCOL
 from smeg.edges.system.interfaces import ipv6_addresses
-from smeg.edges.wireguard.policy_routing import (
-    END_RULE,
-    GOSSIP_RULE,
-    MAIN_TABLE,
-    OVERLAY_TABLE,
-    OWN_RULE,
-    UNMARKED_TABLE,
-    RoutingRule,
-    overlay_rules,
-    own_rules,
-    own_table,
-    shared_rules,
-)
-from smeg.edges.wireguard.policy_routing import PROTOCOL as PROTOCOL
-from smeg.edges.wireguard.rtnetlink import KernelRoute, Link, RouteSocket, check_ipv6
+from smeg.edges.wireguard.rtnetlink import KernelRoute, Link, RouteSocket, RoutingRule, check_ipv6
 from smeg.errors import LocalError
-from smeg.model.device import InterfaceSpec, Table
+from smeg.model.device import EXIT_MARK, MARK, InterfaceSpec, Table
+from smeg.model.exits import GOSSIP_DSCP
+
+MAIN_TABLE = 254
+UNMARKED_TABLE = MARK
+"""All meshes share this table, so that the longest match among all of their routes counts."""
+OVERLAY_TABLE = MARK + (1 << 24)
+
+# The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
+EXIT_RULE = 21244
+OUTSIDE_RULE = 21245
+OWN_RULE = 21246
+OVERLAY_RULE = 21247
+HOST_RULE = 21248
+GOSSIP_RULE = 21249
+SPECIFIC_RULE = 21250
+OFFERED_RULE = 21251
+UNMARKED_RULE = 21252
+END_RULE = 21253
+
+MAX_SOURCES = 64
+"""source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
+checks every rule for each packet."""
 
 METRIC = 512
 """The metric of the routes. Routes to directly connected networks (256) take precedence over them, and they take
 precedence over default routes from router advertisements (1024)."""
-NARROW_METRIC = METRIC - 1
+MTU_METRIC = METRIC - 1
 """The metric of additional routes that take precedence over others and limit the size of packets."""
-SPLIT_EXIT = 11
+MAX_EXIT_PREFIX = 11
 """The longest prefix of a route to an exit: 2000::/3 is split into at most 256 parts."""
 
+_PUBLIC = IPv6Network("2000::/3")
+_TO_OVERLAY_TABLE = RoutingRule(OVERLAY_RULE, OVERLAY_TABLE, unmarked=True)
 _settling = Lock()
 """Held while rules are changed. If several interfaces did this at once, one could remove a rule that another needs."""
 
@@ -59,18 +75,18 @@ class Routes:
         self._ip = ip
         self._has_tables = False
         """Whether the kernel is known to have policy routing."""
-        self._narrowed: set[tuple[int, IPv6Network]] = set()
+        self._with_mtu: set[tuple[int, IPv6Network]] = set()
         """The tables and prefixes with an additional route that limits the size of packets."""
 
     def read(self, index: int) -> dict[Table, tuple[IPv6Network, ...]]:
         """smegmesh's routes through an interface, sorted, for each table."""
         routes = [route for route in self._ip.routes() if route.index == index]
-        self._narrowed = {(route.table, route.prefix) for route in routes if route.metric == NARROW_METRIC}
+        self._with_mtu = {(route.table, route.prefix) for route in routes if route.metric == MTU_METRIC}
         found: dict[int, set[IPv6Network]] = {}
         for route in routes:
-            if route.metric != NARROW_METRIC:
+            if route.metric != MTU_METRIC:
                 found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(route.prefix)
-        return {table: tuple(sorted(found.get(_number(table, index), ()))) for table in Table}
+        return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
 
     def is_settled(
         self,
@@ -80,13 +96,13 @@ class Routes:
         spec: InterfaceSpec,
     ) -> bool:
         """Whether all rules exist that these routes of an interface need, and its routes are in the right table."""
-        used = {_number(table, index) for table, found in routes.items() if found}
-        rules = _needed(index, addresses, used, spec)
+        used = {_table_number(table, index) for table, found in routes.items() if found}
+        rules = _needed_rules(index, addresses, used, spec)
         if not rules:
             return True
-        misplaced, table = _misplaced(self._ip.routes(), addresses)
+        misplaced, table = _misplaced_routes(self._ip.routes(), addresses)
         if table == OVERLAY_TABLE:
-            rules |= overlay_rules()
+            rules.add(_TO_OVERLAY_TABLE)
         return not misplaced and rules <= set(self._ip.rules() or ())
 
     def add(self, link: Link, table: Table, prefix: IPv6Network) -> None:
@@ -94,13 +110,13 @@ class Routes:
         check_ipv6(link.name)
         if table is not Table.MAIN:
             self._check_tables(link.name)
-        self._ip.add_route(KernelRoute(_number(table, link.index), prefix, link.index, METRIC), link.name)
+        self._ip.add_route(KernelRoute(_table_number(table, link.index), prefix, link.index, METRIC), link.name)
 
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
         """Call `settle` afterwards."""
-        numbers = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_number(table, link.index),)
-        is_narrowed = any((number, prefix) in self._narrowed for number in numbers)
-        for metric in (NARROW_METRIC, METRIC) if is_narrowed else (METRIC,):
+        numbers = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_number(table, link.index),)
+        has_mtu = any((number, prefix) in self._with_mtu for number in numbers)
+        for metric in (MTU_METRIC, METRIC) if has_mtu else (METRIC,):
             for number in numbers:
                 self._ip.remove_route(KernelRoute(number, prefix, link.index, metric))
 
@@ -109,16 +125,16 @@ class Routes:
         MTU is added."""
         routes = [route for route in self._ip.routes() if route.index == link.index]
         main = OVERLAY_TABLE if any(route.table == OVERLAY_TABLE for route in routes) else MAIN_TABLE
-        existing = {route for route in routes if route.metric == NARROW_METRIC}
+        existing = {route for route in routes if route.metric == MTU_METRIC}
         wanted = set()
         for (table, prefix), size in sizes.items():
-            number = main if table is Table.MAIN else _number(table, link.index)
-            wanted.add(KernelRoute(number, prefix, link.index, NARROW_METRIC, size))
+            number = main if table is Table.MAIN else _table_number(table, link.index)
+            wanted.add(KernelRoute(number, prefix, link.index, MTU_METRIC, size))
         for route in existing - wanted:
             self._ip.remove_route(route)
         for route in wanted - existing:
             self._ip.add_route(route, link.name)
-        self._narrowed = {(route.table, route.prefix) for route in wanted}
+        self._with_mtu = {(route.table, route.prefix) for route in wanted}
 
     def settle(self, index: int, spec: InterfaceSpec) -> None:
         """Add and remove rules until they fit the tables that have routes now. Also moves the routes into the meshes to
@@ -126,7 +142,7 @@ class Routes:
         addresses = self._ip.addresses(index)
         with _settling:
             routes = self._ip.routes()
-            misplaced, table = _misplaced(routes, addresses)
+            misplaced, table = _misplaced_routes(routes, addresses)
             for route in misplaced:
                 self._copy(route, table)
             used = {route.table for route in routes} | ({table} if misplaced else set())
@@ -141,17 +157,19 @@ class Routes:
         with _settling:
             used = {route.table for route in self._ip.routes()}
             for rule in sorted(self._ip.rules() or (), key=_order, reverse=True):
-                if (rule.table if rule.table not in (0, MAIN_TABLE) else UNMARKED_TABLE) not in used:
+                # Rules that jump, or that lead to the main table, only exist to skip the shared table.
+                table = UNMARKED_TABLE if rule.table in (0, MAIN_TABLE) else rule.table
+                if table not in used:
                     self._ip.remove_rule(rule)
 
-    def leave_exits(self) -> None:
+    def remove_exit_routes(self) -> None:
         """Remove all default routes, and those for parts of the internet that are split among exits."""
         for route in self._ip.routes():
-            if route.table == UNMARKED_TABLE and route.prefix.prefixlen <= SPLIT_EXIT:
+            if route.table == UNMARKED_TABLE and route.prefix.prefixlen <= MAX_EXIT_PREFIX:
                 self._ip.remove_route(route)
 
     def _copy(self, route: KernelRoute, table: int) -> None:
-        """The route may be that of another mesh, whose interface is being removed."""
+        """Copy a route into another table. It may belong to another mesh, whose interface is just being removed."""
         try:
             self._ip.add_route(replace(route, table=table), f"interface {route.index}")
         except LocalError as error:
@@ -163,14 +181,15 @@ class Routes:
     ) -> None:
         """`used` are the tables that have routes."""
         existing = self._ip.rules() or []
-        wanted = _needed(index, addresses, used, spec)
+        wanted = _needed_rules(index, addresses, used, spec)
         for rule in sorted(wanted - set(existing), key=_order):
             self._ip.add_rule(rule)
-        kept: set[RoutingRule] = set()
+        seen: set[RoutingRule] = set()
         for rule in sorted(existing, key=_order, reverse=True):
-            if rule in kept or not (rule in wanted or _is_needed_by_others(rule, index, used)):
+            is_needed = rule in wanted or _is_needed_by_others(rule, index, used)
+            if rule in seen or not is_needed:
                 self._ip.remove_rule(rule)
-            kept.add(rule)
+            seen.add(rule)
 
     def _check_tables(self, name: str) -> None:
         """Raise an error if the kernel has no policy routing. It would add the route to the main table."""
@@ -180,19 +199,81 @@ class Routes:
             raise LocalError("no-policy-routing", message, "use a kernel with CONFIG_IPV6_MULTIPLE_TABLES")
 
 
-def _needed(
+def own_table(index: int) -> int:
+    """The number of the table for packets from an interface's own addresses."""
+    return MARK + index % (1 << 24)
+
+
+def _shared_rules(
+    gossip_ports: Iterable[int], outside: Iterable[IPv6Interface] = (), behind: Iterable[IPv6Network] = ()
+) -> set[RoutingRule]:
+    """The rules that lead to `UNMARKED_TABLE`, and those that skip it. `outside` are the host's addresses outside the
+    meshes, `behind` the networks behind this host that it offers to members.
+
+    Gossip connections do not go through the meshes. The rules recognise them by their traffic class and by their port,
+    because ZeroMQ cannot mark them.
+    """
+    rules = {
+        RoutingRule(EXIT_RULE, UNMARKED_TABLE, mark=EXIT_MARK),
+        RoutingRule(HOST_RULE, MAIN_TABLE, suppress=True),
+        RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
+        RoutingRule(UNMARKED_RULE, UNMARKED_TABLE, unmarked=True),
+    }
+    for port in gossip_ports:
+        rules |= {
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, source_port=port),
+            RoutingRule(GOSSIP_RULE, MAIN_TABLE, destination_port=port),
+        }
+    prefixes = tuple(behind)
+    origins = {_origin(address, prefixes) for address in outside}
+    offered = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}
+    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _sources(origins - offered)}
+    # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
+    # such as that of an exit, are skipped.
+    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(offered)}
+    if offered:
+        rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=True, unmarked=True))
+    return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
+
+
+def _own_rules(index: int, addresses: Iterable[IPv6Interface]) -> set[RoutingRule]:
+    return {RoutingRule(OWN_RULE, own_table(index), source=f"{address.ip}/128") for address in addresses}
+
+
+def _origin(address: IPv6Interface, behind: tuple[IPv6Network, ...]) -> IPv6Network:
+    """The source prefix of packets that have nothing to do with the meshes: the network of `address` if it is public
+    and not only a part of it is offered to members, and otherwise the address alone.
+
+    Hosts in a public network have public addresses too, and members would refuse their packets. In other networks, for
+    example of containers, the packets mostly leave with this host's address.
+    """
+    network = address.network
+    is_split = any(network != prefix and network.supernet_of(prefix) for prefix in behind)
+    return network if network.subnet_of(_PUBLIC) and not is_split else IPv6Network(address.ip)
+
+
+def _sources(origins: set[IPv6Network]) -> set[str]:
+    """Prefixes that contain all of these networks. They are as long as `MAX_SOURCES` allows."""
+    for length in (128, 64, 48):
+        found = {str(each if each.prefixlen <= length else each.supernet(new_prefix=length)) for each in origins}
+        if len(found) <= MAX_SOURCES:
+            break
+    return found
+
+
+def _needed_rules(
     index: int, addresses: tuple[IPv6Interface, ...], used: Container[int], spec: InterfaceSpec
 ) -> set[RoutingRule]:
     """The rules that are needed for the tables in `used`."""
-    rules = own_rules(index, addresses) if own_table(index) in used else set()
+    rules = _own_rules(index, addresses) if own_table(index) in used else set()
     if OVERLAY_TABLE in used:
-        rules |= overlay_rules()
+        rules.add(_TO_OVERLAY_TABLE)
     if UNMARKED_TABLE in used:
-        rules |= shared_rules(spec.gossip_ports, _outside(addresses), spec.behind)
+        rules |= _shared_rules(spec.gossip_ports, _outside_addresses(addresses), spec.behind)
     return rules
 
 
-def _outside(addresses: tuple[IPv6Interface, ...]) -> list[IPv6Interface]:
+def _outside_addresses(addresses: tuple[IPv6Interface, ...]) -> list[IPv6Interface]:
     """The addresses that this host has outside the meshes. `addresses` are those of one mesh interface."""
     inside = {address.ip for address in addresses}
     return [
@@ -202,12 +283,12 @@ def _outside(addresses: tuple[IPv6Interface, ...]) -> list[IPv6Interface]:
     ]
 
 
-def _misplaced(routes: list[KernelRoute], addresses: tuple[IPv6Interface, ...]) -> tuple[list[KernelRoute], int]:
+def _misplaced_routes(routes: list[KernelRoute], addresses: tuple[IPv6Interface, ...]) -> tuple[list[KernelRoute], int]:
     """The routes into meshes that are in the wrong table, and the number of the right table."""
     offered = [route.prefix for route in routes if route.table == UNMARKED_TABLE]
     # An exit offers `::/0`, which contains every address. Packets through it mostly have an address of the exit itself.
     offered = [network for network in offered if network.prefixlen]
-    outside = [address.ip for address in _outside(addresses)] if offered else []
+    outside = [address.ip for address in _outside_addresses(addresses)] if offered else []
     is_offered = any(address in network for network in offered for address in outside)
     right, wrong = (OVERLAY_TABLE, MAIN_TABLE) if is_offered else (MAIN_TABLE, OVERLAY_TABLE)
     return [route for route in routes if route.table == wrong], right
@@ -227,7 +308,7 @@ def _is_needed_by_others(rule: RoutingRule, index: int, used: set[int]) -> bool:
     return rule.priority == OWN_RULE and rule.table != own_table(index) and rule.table in used
 
 
-def _number(table: Table, index: int) -> int:
+def _table_number(table: Table, index: int) -> int:
     match table:
         case Table.MAIN:
             return MAIN_TABLE

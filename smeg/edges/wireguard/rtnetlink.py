@@ -1,7 +1,7 @@
 """Reads and changes the kernel's links, and their IPv6 addresses, routes and routing rules, by rtnetlink.
 
-It only makes requests and explains errors. `routes` decides which routes and rules there are. pyroute2 encodes and
-decodes the messages. Its own sockets are not used, because they need an event loop of asyncio in each thread.
+This file only makes requests and explains errors. `routes` decides which routes and rules there are. pyroute2 encodes
+and decodes the messages.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
+from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.wireguard.netlink import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
 from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
-from smeg.edges.wireguard.policy_routing import PROTOCOL, RoutingRule
 from smeg.model.device import MARK
 
 _UNICAST = rtnl.rt_type["unicast"]
@@ -52,6 +52,30 @@ class KernelRoute:
     metric: int
     mtu: int = 0
     """bytes; 0 for that of the link."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RoutingRule:
+    """A rule of smegmesh, as `ip -6 rule` lists it."""
+
+    priority: int
+    table: int = 0
+    """The table to look up; 0 for none."""
+    source: str = ""
+    """The source prefix of the packets."""
+    suppress: bool = False
+    """Whether to ignore a default route in the table."""
+    unmarked: bool = False
+    """Whether the rule applies only to packets without the firewall mark."""
+    mark: int = 0
+    """The firewall mark of the packets; 0 for any."""
+    source_port: int = 0
+    """The TCP source port; 0 for any."""
+    destination_port: int = 0
+    goto: int = 0
+    """The priority of the rule to continue with; 0 for the next rule."""
+    tos: int = 0
+    """The traffic class of the packets; 0 for any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +185,8 @@ class RouteSocket:
     # Routes.
 
     def routes(self) -> list[KernelRoute]:
-        """smegmesh's routes of all interfaces and tables."""
+        """smegmesh's routes of all interfaces and tables. The kernel leaves out the others, of which a router may have
+        a million."""
         with explained("read the routes", "the kernel"):
             answers = self._request(rtnl.RTM_GETROUTE, DUMP, _message(rtmsg, family=AF_INET6, proto=PROTOCOL))
         return [_read_route(answer) for answer in answers if answer["proto"] == PROTOCOL]
@@ -258,12 +283,17 @@ def _read_route(route: nlmsg) -> KernelRoute:
 def _rule(rule: RoutingRule) -> nlmsg:
     source, _, length = rule.source.partition("/")
     mark = MARK if rule.unmarked else rule.mark
+    action = FR_ACT_NOP
+    if rule.table:
+        action = FR_ACT_TO_TBL
+    elif rule.goto:
+        action = FR_ACT_GOTO
     return _message(
         fibmsg,
         family=AF_INET6,
         src_len=int(length or 0),
         tos=rule.tos,
-        action=FR_ACT_TO_TBL if rule.table else FR_ACT_GOTO if rule.goto else FR_ACT_NOP,
+        action=action,
         flags=_FIB_RULE_INVERT if rule.unmarked else 0,
         FRA_PRIORITY=rule.priority,
         FRA_PROTOCOL=PROTOCOL,
@@ -284,7 +314,8 @@ def _port_range(port: int) -> str | None:
 
 
 def _read_rule(rule: nlmsg) -> RoutingRule:
-    mark, inverted = rule.get("fwmark", 0), bool(rule["flags"] & _FIB_RULE_INVERT)
+    mark = rule.get("fwmark", 0)
+    inverted = bool(rule["flags"] & _FIB_RULE_INVERT)
     return RoutingRule(
         priority=rule.get("priority", 0),
         table=rule.get("table") if rule["action"] == FR_ACT_TO_TBL else 0,

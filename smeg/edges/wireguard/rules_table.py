@@ -17,17 +17,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import ceil
 
-from smeg.edges.system.address_guard import MESHES
-from smeg.edges.system.commands import run
-from smeg.edges.system.echo import SELF_TEST
-from smeg.edges.system.filter_table import FilterTable, table_name
-from smeg.edges.system.host_watch import filter_generation
-from smeg.edges.system.pings import IDENTIFIER
+from smeg.edges.system.filter_table import MESHES, FilterTable, base_chain, chain, table_name
+from smeg.edges.system.pings import IDENTIFIER, SELF_TEST
 from smeg.rules.access import Sources, Target, Targets
 from smeg.rules.entities import Network
 from smeg.rules.services import ICMP, Service
 
-_LOAD = ("nft", "-f", "-")
 _FAMILIES = {4: "ip", 6: "ip6"}
 _BRANCHES = 6
 """rules in one chain of a search tree, at most."""
@@ -49,28 +44,29 @@ class RulesFilter:
 class RulesTable:
     def __init__(self, interface: str) -> None:
         self._interface = interface
+        self._table = FilterTable("inet", table_name(interface), has_large_sets=True)
         self._inputs: tuple[Targets | None, int] = None, 0
         self._wanted = open_filter(interface)
         """The filter for `_inputs`."""
         self._written: RulesFilter | None = None
-        self._generation = 0
-        self._listing = ""
-        """The table as nftables listed it in that generation."""
 
     def block_if_missing(self) -> None:
         """Let no connection begin, unless an earlier daemon has left a table."""
-        if not self._list():
+        if not self._table.exists():
             self._write(closed_filter(self._interface))
 
     def enforce(self, targets: Targets | None, gossip_port: int) -> str:
-        """Allow exactly this access, or everything for None. Returns an error message, or "" if there is none."""
+        """Allow exactly this access, or everything for None. Returns an error message, which is empty on success."""
         if self._inputs != (targets, gossip_port):
-            name, self._inputs = self._interface, (targets, gossip_port)
-            self._wanted = open_filter(name) if targets is None else rules_filter(name, targets, gossip_port)
+            self._inputs = targets, gossip_port
+            if targets is None:
+                self._wanted = open_filter(self._interface)
+            else:
+                self._wanted = rules_filter(self._interface, targets, gossip_port)
         return self._write(self._wanted)
 
     def remove(self) -> None:
-        run(_LOAD, replacing(self._interface, None))
+        self._table.remove()
         self._written = None
 
     def _write(self, wanted: RulesFilter) -> str:
@@ -78,28 +74,9 @@ class RulesTable:
         written, because sets can have thousands."""
         if all(name != self._interface for _, name in socket.if_nameindex()):
             return ""
-        present = self._written if self._is_untouched() else None
-        if wanted == present:
-            return ""
-        changes = changing(self._interface, present, wanted) if present is not None else None
-        error = ""
-        if changes is None or run(_LOAD, changes).error:
-            error = run(_LOAD, replacing(self._interface, wanted)).error
-        self._written = None if error else wanted
-        self._generation, self._listing = filter_generation(), self._list()
-        return error
-
-    def _is_untouched(self) -> bool:
-        """Whether no other program has changed the table since it was written."""
-        if self._written is None or self._generation == filter_generation():
-            return True
-        before = self._listing
-        self._generation, self._listing = filter_generation(), self._list()
-        return self._listing == before
-
-    def _list(self) -> str:
-        """The table without the elements of sets, which take long to list. Empty if there is none."""
-        return run(["nft", "--terse", "--stateless", "list", "table", "inet", table_name(self._interface)]).output
+        update = changing(self._interface, self._written, wanted) if self._written is not None else None
+        self._written = wanted
+        return self._table.ensure(str(wanted), update or "")
 
 
 class DryRunRulesTable:
@@ -125,9 +102,9 @@ class DryRunRulesTable:
         return self._targets is None or any(each.is_self and each.allows(source, service) for each in self._targets)
 
 
-def replacing(interface: str, wanted: RulesFilter | None) -> str:
-    """Input for `nft` that replaces the whole table at once, or removes it."""
-    return FilterTable("inet", table_name(interface)).text(str(wanted or ""))
+def replacing(interface: str, wanted: RulesFilter) -> str:
+    """Input for `nft` that replaces the whole table atomically."""
+    return FilterTable("inet", table_name(interface)).text(str(wanted))
 
 
 def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str | None:
@@ -152,24 +129,26 @@ def _set(name: str, elements: Collection[str]) -> str:
 
 def open_filter(interface: str) -> RulesFilter:
     """Lets everything in. It makes the kernel track connections, so that rules can apply to them later."""
-    return RulesFilter(_base("arriving", "input", [f'iifname "{interface}" ct direction original accept']))
+    return RulesFilter(_filter_chain("arriving", "input", [f'iifname "{interface}" ct direction original accept']))
 
 
 def closed_filter(interface: str) -> RulesFilter:
     """Lets no connection begin, until the rules are known."""
     rule = f'iifname "{interface}" ct direction original drop'
-    return RulesFilter(_base("arriving", "input", [rule]) + _base("passing", "forward", [rule]))
+    return RulesFilter(_filter_chain("arriving", "input", [rule]) + _filter_chain("passing", "forward", [rule]))
 
 
 def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) -> RulesFilter:
     """Enforces the rules for these targets, of which the last is the internet."""
     shared = _Chains()
-    chains, towards = [], []
+    chains = []
+    towards = []
     own = ""
     for number, target in enumerate(targets):
         name = f"to{number}"
-        own = name if target.is_self else own
-        chains.append(_chain(name, [*shared.allowing(target), "goto refused"]))
+        if target.is_self:
+            own = name
+        chains.append(chain(name, [*shared.allowing(target), "goto refused"]))
         towards += [f"ct original {_FAMILIES[each.version]} daddr {each} goto {name}" for each in target.networks]
     internet = f"to{len(chains) - 1}"
     errors = "ct state vmap { invalid : drop, related : accept }"
@@ -187,33 +166,33 @@ def rules_filter(interface: str, targets: Iterable[Target], gossip_port: int) ->
     ]
     gossip = [f"meta l4proto tcp ct original proto-dst {gossip_port} accept"] if gossip_port else []
     # A packet to another address has been diverted here: a query to a DNS server on the internet, for example.
-    here = [
+    to_this_host = [
         *gossip,
         "meta l4proto ipv6-icmp jump probes",
         "jump towards",
         f"ct status dnat goto {internet}",
         f"goto {own}",
     ]
-    arriving = [f'iifname != "{interface}" accept', "ct direction reply accept", *here]
-    answering = [f'oifname != "{interface}" accept', "ct direction original accept", *here]
+    arriving = [f'iifname != "{interface}" accept', "ct direction reply accept", *to_this_host]
+    answering = [f'oifname != "{interface}" accept', "ct direction original accept", *to_this_host]
     passing = [
         f'iifname != "{interface}" oifname != "{interface}" accept',
         "jump towards",
-        f'iifname "{interface}" ct direction original oifname != "{MESHES}" goto {internet}',
-        f'oifname "{interface}" ct direction reply iifname != "{MESHES}" goto {internet}',
+        f'iifname "{interface}" ct direction original oifname != {MESHES} goto {internet}',
+        f'oifname "{interface}" ct direction reply iifname != {MESHES} goto {internet}',
     ]
     return RulesFilter(
         "".join(
             [
                 "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
-                _chain("refused", refused),
-                _chain("probes", probes),
+                chain("refused", refused),
+                chain("probes", probes),
                 *shared.chains,
                 *chains,
-                _chain("towards", [errors, *towards]),
-                _base("arriving", "input", arriving),
-                _base("answering", "output", answering),
-                _base("passing", "forward", passing),
+                chain("towards", [errors, *towards]),
+                _filter_chain("arriving", "input", arriving),
+                _filter_chain("answering", "output", answering),
+                _filter_chain("passing", "forward", passing),
             ]
         ),
         shared.sets,
@@ -249,24 +228,24 @@ class _Chains:
         step = ceil(len(services) / _BRANCHES)
         rules = [self._search(services[start : start + step]) for start in range(0, len(services), step)]
         name = f"ports{len(self.chains)}"
-        self.chains.append(_chain(name, rules))
+        self.chains.append(chain(name, rules))
         return f"{match} jump {name}"
 
     def _jump(self, sources: Sources) -> str:
         """The verdict that jumps to the chain for these sources."""
         if sources not in self._names:
             name = self._names[sources] = f"from{len(self._names)}"
-            self.chains.append(_chain(name, self._accepting(name, sources)))
+            self.chains.append(chain(name, self._accepting(name, sources)))
         return f"jump {self._names[sources]}"
 
-    def _accepting(self, chain: str, sources: Sources) -> Iterator[str]:
+    def _accepting(self, name: str, sources: Sources) -> Iterator[str]:
         """Single addresses are in hash sets. Networks have rules of their own."""
         for version, family in _FAMILIES.items():
             own = [each for each in sources if each.version == version]
             matches = sorted(str(each) for each in own if each.prefixlen < each.max_prefixlen)
             if hosts := frozenset(_address(each) for each in own if each.prefixlen == each.max_prefixlen):
-                self.sets[f"{chain}v{version}"] = hosts
-                matches.append(f"@{chain}v{version}")
+                self.sets[f"{name}v{version}"] = hosts
+                matches.append(f"@{name}v{version}")
             yield from (f"ct original {family} saddr {match} accept" for match in matches)
 
 
@@ -275,10 +254,5 @@ def _address(host: Network) -> str:
     return socket.inet_ntop(socket.AF_INET if host.version == 4 else socket.AF_INET6, host.network_address.packed)
 
 
-def _base(name: str, hook: str, rules: Iterable[str]) -> str:
-    return _chain(name, [f"type filter hook {hook} priority filter + 10; policy accept;", *rules])
-
-
-def _chain(name: str, rules: Iterable[str]) -> str:
-    lines = "".join(f"    {rule}\n" for rule in rules)
-    return f"  chain {name} {{\n{lines}  }}\n"
+def _filter_chain(name: str, hook: str, rules: Iterable[str]) -> str:
+    return base_chain(name, f"filter hook {hook} priority filter + 10", rules)
