@@ -11,8 +11,6 @@ import struct
 from collections.abc import Sequence
 from contextlib import suppress
 
-from pyroute2.netlink import NETLINK_NETFILTER, NLM_F_REQUEST, rtnl
-
 from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.sockets import (
     JUMP_IF_EQUAL,
@@ -24,9 +22,18 @@ from smeg.edges.system.sockets import (
     discard_waiting,
 )
 
-_ADDRESS_GROUPS = rtnl.RTMGRP_IPV4_IFADDR | rtnl.RTMGRP_IPV6_IFADDR
-_IPV4_GROUPS = rtnl.RTMGRP_IPV4_ROUTE | rtnl.RTMGRP_IPV4_RULE
-_IPV6_GROUPS = rtnl.RTMGRP_IPV6_IFADDR | rtnl.RTMGRP_IPV6_ROUTE | rtnl.RTMGRP_IPV6_RULE
+# From linux/netlink.h and linux/rtnetlink.h.
+_NETLINK_NETFILTER = 12
+_NLM_F_REQUEST = 1
+_RTM_DELLINK = 17
+_RTM_NEWADDR = 20
+_RTM_DELADDR = 21
+_RTM_DELROUTE = 25
+_RTM_DELRULE = 33
+_ROUTE_GROUPS = 1 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18
+"""The groups for links, for IPv4 routes and rules, and for IPv6 addresses, routes and rules."""
+_ADDRESS_GROUPS = 0x10 | 0x100
+"""The groups for IPv4 and IPv6 addresses."""
 _NFTABLES_GROUP = 1 << 6
 _NFT_MSG_GETGEN = 10 << 8 | 16
 _NFT_MSG_NEWGEN = 10 << 8 | 15
@@ -64,9 +71,7 @@ class AddressWatch(_NetlinkWatch):
     """Notices when this host gets or loses an IP address. Needs no privilege."""
 
     def __init__(self) -> None:
-        super().__init__(
-            _subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _accepting(rtnl.RTM_NEWADDR, rtnl.RTM_DELADDR))
-        )
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _accepting(_RTM_NEWADDR, _RTM_DELADDR)))
 
 
 class HostWatch(_NetlinkWatch):
@@ -74,20 +79,18 @@ class HostWatch(_NetlinkWatch):
     an interface, one of smegmesh's routes or any routing rule was removed, or the rules of nftables have changed."""
 
     def __init__(self) -> None:
-        routes = _accepting(
-            rtnl.RTM_DELLINK, rtnl.RTM_NEWADDR, rtnl.RTM_DELADDR, rtnl.RTM_DELRULE, route=rtnl.RTM_DELROUTE
-        )
+        routes = _accepting(_RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_DELRULE, route=_RTM_DELROUTE)
         super().__init__(
-            _subscribe(socket.NETLINK_ROUTE, rtnl.RTMGRP_LINK | _IPV4_GROUPS | _IPV6_GROUPS, routes),
-            _subscribe(NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
+            _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
+            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
         )
 
 
 def filter_generation() -> int:
     """The generation number of nftables' rules. 0 if the kernel has no nftables, or does not answer."""
-    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER) as one:
+    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as one:
         one.settimeout(1.0)
-        one.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
+        one.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, _NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
         answer = one.recv(4096)
         if struct.unpack_from("=H", answer, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
             # The generation comes after the netlink header, the netfilter header and the header of the attribute.

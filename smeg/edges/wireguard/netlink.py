@@ -13,14 +13,15 @@ import struct
 import sys
 from collections.abc import Iterable, Iterator
 
-from pyroute2 import netlink as nl
-
-CHANGE = nl.NLM_F_REQUEST | nl.NLM_F_ACK
-"""The flags of a request that sets or removes an object."""
-CREATE = CHANGE | nl.NLM_F_CREATE | nl.NLM_F_EXCL
-APPEND = CHANGE | nl.NLM_F_CREATE | nl.NLM_F_APPEND
-GET = nl.NLM_F_REQUEST
-DUMP = nl.NLM_F_REQUEST | nl.NLM_F_DUMP
+CHANGE = 0x005
+"""The flags of a request that sets or removes an object, and is acknowledged."""
+CREATE = CHANGE | 0x600
+"""Creates an object, and fails if it exists."""
+APPEND = CHANGE | 0xC00
+GET = 0x001
+"""Asks for one object."""
+DUMP = 0x301
+"""Asks for a list."""
 
 U16 = struct.Struct("=H")
 U32 = struct.Struct("=I")
@@ -41,6 +42,13 @@ _TIMEOUT = 30.0
 _ATTEMPTS = 5
 """The most attempts to read a list that changes meanwhile."""
 
+# From linux/netlink.h.
+_NLMSG_ERROR = 2
+_NLMSG_DONE = 3
+_NLM_F_MULTI = 0x002
+_NLM_F_DUMP_INTR = 0x010
+_NLA_F_NESTED = 0x8000
+_SOL_NETLINK = 270
 _NETLINK_GET_STRICT_CHK = 12
 
 
@@ -60,7 +68,7 @@ class Netlink:
     def filter_dumps(self) -> None:
         """Have the kernel filter lists by the fields of the request. Kernels before 4.20 cannot, and list all."""
         try:
-            self._socket.setsockopt(nl.SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
+            self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         except OSError as error:
             if error.errno != errno.ENOPROTOOPT:
                 raise
@@ -82,14 +90,14 @@ class Netlink:
         found: list[memoryview] = []
         complete = True
         for kind, flags, message in self._received():
-            complete = complete and not flags & nl.NLM_F_DUMP_INTR
-            if kind in (nl.NLMSG_ERROR, nl.NLMSG_DONE):
+            complete = complete and not flags & _NLM_F_DUMP_INTR
+            if kind in (_NLMSG_ERROR, _NLMSG_DONE):
                 code = _ERROR_NUMBER.unpack_from(message, HEADER_BYTES)[0] if message[HEADER_BYTES:] else 0
                 if code < 0:
                     raise OSError(-code, os.strerror(-code))
                 break
             found.append(message)
-            if not flags & nl.NLM_F_MULTI:
+            if not flags & _NLM_F_MULTI:
                 break
         return found, complete
 
@@ -111,7 +119,7 @@ def attribute(kind: int, value: bytes) -> bytes:
 
 
 def nested(kind: int, values: Iterable[bytes]) -> bytes:
-    return attribute(kind | nl.NLA_F_NESTED, b"".join(values))
+    return attribute(kind | _NLA_F_NESTED, b"".join(values))
 
 
 def attributes(data: memoryview) -> Iterator[tuple[int, memoryview]]:
