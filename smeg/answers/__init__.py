@@ -1,7 +1,28 @@
 """The answers to people and programs: status, events, metrics, graphs, and the findings of `smeg-cli doctor`.
 
-All of them are computed from the newest snapshots of the actors, so no answer has to wait for an actor. `queries` lists
-the commands that are answered here, and `dashboard` keeps the snapshots. `members` makes the rows of `members` and
-`list-meshes`, `journal` the events, and `metric_families` the page for Prometheus. `problems` finds what makes
-`status` unhealthy, and `notes` what does not. `checkup` evaluates the facts that `smeg-cli doctor` has gathered.
+The daemon computes its answers from the newest snapshots of the actors, so none has to wait for an actor.
+
+    queries.py           the commands that are answered here
+    dashboard.py         keeps the snapshots, and makes `status`
+    mesh_view.py         the snapshots of one mesh
+    problems.py          what makes `status` unhealthy
+    notes.py             what `status` only mentions
+    members.py           the rows of `members` and `list-meshes`
+    path_reports.py      the path to each member, for all answers that show it
+    path_history.py      when a path changed, and which endpoints failed
+    journal.py           the events of `watch` and of the log
+    metric_families.py   every metric; `metrics.py` has two of its inputs, and `exposition.py` the text format
+    route_reports.py     `routes`
+    why.py               `why`
+    forecast.py          the routes that would be chosen, for `routes`, `why` and `plan`
+    plan_reports.py      `plan`
+    convergence.py       `converge`
+    exits.py, shares.py, rules.py   the commands of these names
+    wording.py           lists of names in messages
+
+These files are used by the command line and the API:
+
+    findings.py          the facts that `smeg-cli doctor` gathers
+    checkup.py           its checks; `port_check.py` has the one of ports and firewalls
+    graph.py             the meshes as a graph; `graph_text.py` writes it as DOT or Mermaid
 """

@@ -1,4 +1,4 @@
-"""Checks whether this host can be a good node, and gives advice if not. `smeg/cli/doctor.py` gathers the facts.
+"""The checks of `smeg-cli doctor`, with advice for each that fails. `smeg/cli/doctor.py` gathers the facts.
 
 Every check has a result, even if all is well, so that the user sees what was checked. If a fact could not be
 determined, the result is "unknown", not an error. These are pure functions.
@@ -12,6 +12,7 @@ from smeg.answers.findings import DaemonFacts, Facts, Finding, State
 from smeg.answers.port_check import check_ports
 from smeg.clock import KEEP_RIGHT
 from smeg.config.configuration import Config
+from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
 from smeg.public_addresses import is_public
 
@@ -19,9 +20,6 @@ __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "St
 
 OVERHEAD = 80
 """bytes that WireGuard adds to a packet over IPv6: 40 IPv6, 8 UDP, 32 its own. Over IPv4 it is 60."""
-
-LARGEST_MTU = 9000
-"""The largest MTU in bytes that a configuration may give an interface."""
 
 INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
 """A command that installs the newest wireguard-go where smeg-node looks for it."""
@@ -126,7 +124,12 @@ def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
         bridge = config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values())
         needed = advertises or bridge
         hint = "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1`"
-        detail = "advertises routes" if advertises else "is a bridge" if bridge else "may have to relay for clients"
+        if advertises:
+            detail = "advertises routes"
+        elif bridge:
+            detail = "is a bridge"
+        else:
+            detail = "may have to relay for clients"
         message = f"this host does not forward IPv6 packets, but {detail}"
         yield Finding("forwarding", State.WRONG if needed else State.WARNING, message, hint)
 
@@ -190,16 +193,14 @@ def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         message = (
             f"packets of {config.mtu} bytes grow to {config.mtu + OVERHEAD} in the tunnel, too large for {name} ({mtu})"
         )
-        lower = mtu - OVERHEAD
-        hint = (
-            f"set `mtu: {lower}`"
-            if lower >= 1280
-            else f"raise the MTU of {name}: IPv6 needs 1280 bytes inside the tunnel"
-        )
-        yield Finding("mtu", State.WARNING if lower >= 1280 else State.WRONG, message, hint)
+        if mtu - OVERHEAD >= MIN_MTU:
+            yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - OVERHEAD}`")
+        else:
+            hint = f"raise the MTU of {name}: IPv6 needs {MIN_MTU} bytes inside the tunnel"
+            yield Finding("mtu", State.WRONG, message, hint)
     else:
         message = f"packets of {config.mtu} bytes fit through {name}, tunnel included"
-        larger = min(mtu - OVERHEAD, LARGEST_MTU)
+        larger = min(mtu - OVERHEAD, MAX_MTU)
         if larger >= 2 * config.mtu:
             message += f"; `mtu: {larger}` makes transfers faster if the whole path carries such packets"
         yield Finding("mtu", State.GOOD, message)

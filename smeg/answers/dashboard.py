@@ -1,38 +1,36 @@
-"""Keeps the newest snapshots of all actors, and makes the answers of `status` and the other queries from them.
+"""Keeps the newest snapshots of all actors. The answers of `queries.py` are made from them, and `status` is made here.
 
-The dashboard never asks an actor, so no stuck actor can delay an answer.
+The dashboard never asks an actor, so no stuck actor can delay an answer. Each mesh has a `MeshView`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict, replace
-from ipaddress import IPv4Address, IPv6Network, ip_address
+from ipaddress import IPv6Network
 from typing import Any
 
 from smeg import __version__
 from smeg import messages as m
-from smeg.answers.convergence import convergence
-from smeg.answers.exits import exits
 from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
-from smeg.answers.metric_families import metrics_page
-from smeg.answers.metrics import EventCounters, Process, Queue, Readings
-from smeg.answers.notes import MESH_ADDRESSES_OPEN, member_notes, notes
-from smeg.answers.path_reports import PathReport, affects_paths
+from smeg.answers.metric_families import EventCounters, Readings, metrics_page
+from smeg.answers.metrics import Process, Queue
+from smeg.answers.notes import MESH_ADDRESSES_OPEN, all_notes
+from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe
 from smeg.answers.problems import name_conflicts, path_problems
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.rules import RulesReport
-from smeg.answers.shares import shared
+from smeg.answers.why import Tracer
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.route_policy import RoutePolicy
-from smeg.model.shares import reached as reachable
+from smeg.model.shares import reached as reachable_shares
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined")
 """The states of a member."""
@@ -45,12 +43,13 @@ class Dashboard:
         self, node: NodeKey, name: str, started: float, policy: RoutePolicy, keepalive: int, run: str = ""
     ) -> None:
         """`keepalive` is in seconds, as in the configuration. `run` is different after each start."""
-        self._node = node
+        self.node = node
+        self.policy = policy
+        self.meshes: dict[str, MeshView] = {}
+        """By id."""
         self._keepalive = keepalive
-        self._policy = policy
         self._name = name
         self._started = started
-        self._meshes: dict[str, MeshView] = {}
         self._supervised = m.Supervised(0, ())
         self._gossip_counters: dict[str, int] = {}
         self._uplink: m.UplinkChanged | None = None
@@ -66,20 +65,22 @@ class Dashboard:
     def update(self, message: Message, wall: int = 0) -> Sequence[Event]:
         """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
         only displayed."""
-        view = self._meshes.get(getattr(message, "mesh", ""))
+        view = self.meshes.get(getattr(message, "mesh", ""))
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
         match message:
             case m.MeshAnnounced():
-                self._meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self._node)
+                self.meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self.node)
             case m.MeshStopped():
-                self._meshes.pop(message.mesh, None)
+                self.meshes.pop(message.mesh, None)
             case m.Supervised():
                 before, self._supervised = self._supervised, message
                 ended = {actor.name for actor in before.actors} - {actor.name for actor in message.actors}
                 self._forget_actors(ended)
             case m.Reconfigured():
-                self._name, self._keepalive, self._policy = message.name, message.keepalive, message.routes
+                self._name = message.name
+                self._keepalive = message.keepalive
+                self.policy = message.routes
             case m.GossipReady():
                 self._gossip_port = message.port
             case m.UplinkChanged():
@@ -96,42 +97,43 @@ class Dashboard:
                 self._gossip_counters = dict(message.counters)
             case _ if view is not None:
                 paths_affected = affects_paths(message, view)
-                view.update(message, self._node, wall)
+                view.update(message, self.node, wall)
                 if paths_affected:
-                    events += self._journal.compare_paths(view, self._node, wall)
+                    events += self._journal.compare_paths(view, self.node, wall)
+        if view is not None and view.id in self.meshes:
+            self._counters.count_events(view.id, events)
         return events
 
     def _forget_actors(self, ended: Collection[str]) -> None:
         """Forget the snapshots of actors that the daemon no longer has."""
-        self._dns = None if "dns" in ended else self._dns
-        self._metrics_served = None if "metrics" in ended else self._metrics_served
+        if "dns" in ended:
+            self._dns = None
+        if "metrics" in ended:
+            self._metrics_served = None
         if "prober" in ended:
-            self._uplink, self._unrouted = None, frozenset()
+            self._uplink = None
+            self._unrouted = frozenset()
             self._journal.problems.forget("networks")
         for actor in ended:
             self._journal.problems.forget(actor)
 
     def find(self, text: str) -> MeshView:
         """The mesh with this name or id, or with a unique beginning of either. Raises `LocalError`."""
-        return find_mesh({view.id: view.name for view in self._meshes.values()}, text, self._meshes)
+        return find_mesh({view.id: view.name for view in self.meshes.values()}, text, self.meshes)
 
     def matching(self, text: str) -> Collection[MeshView]:
         """The mesh of `find`, or all meshes if the text is empty. Raises `LocalError`."""
-        return [self.find(text)] if text else self._meshes.values()
+        return [self.find(text)] if text else self.meshes.values()
 
     def list_meshes(self) -> dict[str, Any]:
-        return {"meshes": [mesh_row(view, self._node) for view in self._meshes.values()]}
+        return {"meshes": [mesh_row(view, self.node) for view in self.meshes.values()]}
 
     def members(self, text: str, states: object = None, wall: int = 0, now: float = 0.0) -> dict[str, Any]:
         """All members, or those in one of these `STATES`. Raises `LocalError` if `states` is not a list of them."""
         view, wanted = self.find(text), _checked_states(states)
-        answer = {"mesh": view.reference, "members": member_rows(view, self._node, wanted, now, wall)}
-        statics = [row for row in static_client_rows(view, self._node, wall) if not states or row["state"] in wanted]
+        answer = {"mesh": view.reference, "members": member_rows(view, self.node, wanted, now, wall)}
+        statics = [row for row in static_client_rows(view, self.node, wall) if not states or row["state"] in wanted]
         return {**answer, "statics": statics} if statics else answer
-
-    def converge(self, text: str) -> dict[str, Any]:
-        """The members that are known to have everything that this node has. Raises `LocalError`."""
-        return convergence(self.find(text), self._node)
 
     def events(self, text: str | None, run: object, since: object, last: object) -> dict[str, Any]:
         """The events in all meshes or in one. `since` is the number of the first event in this `run`. Without it, the
@@ -140,53 +142,25 @@ class Dashboard:
         newest = min(max(last, 0), MAX_EVENTS) if isinstance(last, int) else 0
         return self._journal.since(str(run or ""), number, newest, self.find(text).name if text else "")
 
-    def routes(self, text: str | None, wall: int) -> dict[str, Any]:
-        """The known paths, and those that are in use, in all meshes or in one. `wall` is in seconds since 1970."""
-        return self._route_reports(wall).routes(self.find(text) if text else None)
-
     def why(self, destination: str, wall: int, now: float = 0.0) -> dict[str, Any]:
-        """The steps by which a packet gets to an address or a member, and the rules for them. For a member, the answer
-        also has the quality of the path and the endpoints that were tried. Raises `LocalError`."""
-        answer = self._route_reports(wall).why(destination)
-        to = ip_address(answer["destination"])
-        if isinstance(to, IPv4Address):
-            return answer
-        for view in self._meshes.values():
-            key = view.table.once_at(to)
-            if key is not None and key != self._node:
-                paths = PathReport(view, self._node, now, wall)
-                return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
-        return answer
+        """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
+        return Tracer(self.route_reports(wall), now).why(destination)
 
-    def _route_reports(self, wall: int) -> RouteReports:
-        expected = forecast(self._node, self._effective_policy(), self._meshes, (), wall)
-        return RouteReports(self._node, self._meshes, expected, wall)
+    def route_reports(self, wall: int) -> RouteReports:
+        expected = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
+        return RouteReports(self.node, self.meshes, expected, wall)
 
     def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""
-        reached = not self._policy.probed or (self._uplink is not None and self._uplink.reached)
-        behind = self._policy.behind - self._unrouted if reached else frozenset()
-        return replace(self._policy, probed=False, behind=behind, shares=reachable(self._policy.shares, self._unrouted))
-
-    def exits(self) -> dict[str, Any]:
-        return exits(self._meshes.values(), self._node, self._policy)
-
-    def shares(self, networks: object) -> dict[str, Any]:
-        return shared(self._meshes.values(), self._node, self._policy, networks)
+        reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
+        behind = self.policy.behind - self._unrouted if reached else frozenset()
+        return replace(
+            self.policy, probed=False, behind=behind, shares=reachable_shares(self.policy.shares, self._unrouted)
+        )
 
     def rules(self, text: object, wall: int) -> RulesReport:
         """The report on the rules of a mesh. Raises `LocalError`."""
-        return RulesReport(self.find(str(text or "")), {view.id: view.name for view in self._meshes.values()}, wall)
-
-    def allowed(self, source: str, destination: str, port: str, wall: int) -> dict[str, Any]:
-        """Whether the rules let one member reach another, by default this node. Raises `LocalError`."""
-        problem = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
-        for mesh in sorted(self._meshes, key=lambda mesh: self._meshes[mesh].name):
-            try:
-                return self.rules(mesh, wall).why(source or node_id(self._node), destination, port)
-            except LocalError as error:
-                problem = error
-        raise problem
+        return RulesReport(self.find(str(text or "")), {view.id: view.name for view in self.meshes.values()}, wall)
 
     def plan(self, text: str, without: object, wall: int) -> dict[str, Any]:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises
@@ -194,8 +168,8 @@ class Dashboard:
         view, gone = self.find(text), self._find_other_nodes(without)
         routes = view.routes
         if gone:
-            routes = forecast(self._node, self._effective_policy(), self._meshes, gone, wall).routes.get(view.id)
-        return {**describe(view), "changes": changes(view, self._node, routes, gone, self._keepalive)}
+            routes = forecast(self.node, self._effective_policy(), self.meshes, gone, wall).routes.get(view.id)
+        return {**describe(view), "changes": changes(view, self.node, routes, gone, self._keepalive)}
 
     def _find_other_nodes(self, names: object) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
@@ -203,27 +177,24 @@ class Dashboard:
             return frozenset()
         if not isinstance(names, list):
             raise LocalError("bad-argument", "`without` is not a list of nodes", "give names or ids")
-        found = {find_memberships(self._meshes, str(text))[0][1] for text in names}
-        if self._node in found:
+        found = {find_memberships(self.meshes, str(text))[0][1] for text in names}
+        if self.node in found:
             raise LocalError("bad-argument", "this is the node itself", "name other nodes")
         return frozenset(found)
 
     def status(self, text: str | None, now: float) -> dict[str, Any]:
         views = self.matching(text or "")
-        problems, remarks = self._problems_and_notes(views, now)
+        problems, notes = self._problems_and_notes(views, now)
         return {
             "version": __version__,
-            "node": node_id(self._node),
+            "node": node_id(self.node),
             "name": self._name,
             "healthy": not problems,
             "uptime": round(now - self._started, 1),
             "problems": [asdict(problem) for problem in problems],
-            **({"notes": [asdict(note) for note in remarks]} if remarks else {}),
-            "meshes": [mesh_row(view, self._node) for view in views],
-            "actors": [
-                {"name": a.name, "state": a.state, "restarts": a.restarts, "last_error": a.last_error}
-                for a in self._supervised.actors
-            ],
+            **({"notes": [asdict(note) for note in notes]} if notes else {}),
+            "meshes": [mesh_row(view, self.node) for view in views],
+            "actors": [asdict(actor) for actor in self._supervised.actors],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
             **({"names": _dns_status(self._dns)} if self._dns is not None else {}),
             **({"uplink": {"reached": self._uplink.reached}} if self._uplink is not None else {}),
@@ -234,18 +205,17 @@ class Dashboard:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
         problems = [problem for problem in reported if problem.code != MESH_ADDRESSES_OPEN]
-        problems += [problem for view in views for problem in name_conflicts(view, self._node)]
-        problems += [problem for view in views for problem in path_problems(view, self._node, now)]
-        remarks = notes(views, self._keys_without_backup, self._policy.is_exit, self._policy.ipv4)
-        remarks += [note for view in views for note in member_notes(view, self._node)]
+        problems += [problem for view in views for problem in name_conflicts(view, self.node)]
+        problems += [problem for view in views for problem in path_problems(view, self.node, now)]
+        notes = all_notes(views, self.node, self._keys_without_backup, self.policy)
         # This note is about the whole host, but every interface reports it, so show only one.
-        remarks += [problem for problem in reported if problem.code == MESH_ADDRESSES_OPEN][:1]
-        return problems, remarks
+        notes += [problem for problem in reported if problem.code == MESH_ADDRESSES_OPEN][:1]
+        return problems, notes
 
     def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
         """All metrics, as text for Prometheus."""
-        status, views = self.status(None, now), self._meshes.values()
-        return metrics_page(Readings(self._node, status, views, self._counters, self._gossip_counters, queues, process))
+        status, views = self.status(None, now), self.meshes.values()
+        return metrics_page(Readings(self.node, status, views, self._counters, self._gossip_counters, queues, process))
 
 
 def _checked_states(states: object) -> Collection[str]:

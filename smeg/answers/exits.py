@@ -21,18 +21,16 @@ def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> dic
         "uses": policy.uses_exit,
         "offers": policy.is_exit,
         "exits": [row for view in views for row in _exits(view, own)],
-        "meshes": [{**view.reference, "may_offer": own in view.table and _allowed(view, own)} for view in views],
+        "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
 
 
 def _exits(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
     used, annexes = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}, view.member_annexes
     for key in sorted(annexes):
-        if key != own and key in view.table and _allowed(view, key) and DEFAULT in advertised(annexes[key]):
-            state = "pruned" if key in view.pruned else "alive"
-            row = {**view.node_reference(key), "mesh": view.name, "state": state}
-            yield {**row, "used": key in used, "ipv4": ipv4.LABEL in annexes[key]}
+        if key != own and key in view.table and _may_be_exit(view, key) and DEFAULT in advertised(annexes[key]):
+            yield {**view.advertiser(key), "used": key in used, "ipv4": ipv4.LABEL in annexes[key]}
 
 
-def _allowed(view: MeshView, key: NodeKey) -> bool:
+def _may_be_exit(view: MeshView, key: NodeKey) -> bool:
     return may_advertise(view.table[key].certified.grant, DEFAULT)

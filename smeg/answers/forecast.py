@@ -1,7 +1,7 @@
 """The routes that the routing table would choose from the present state, or if some nodes were gone.
 
 They are computed again for each question, by the same code as in the daemon. The daemon's own table also remembers
-earlier states, so it can differ: after it has lost a path, it waits for a second before it uses a longer one.
+earlier states, so it can differ: after it has lost a route, it waits for a second before it uses a longer one.
 """
 
 from __future__ import annotations

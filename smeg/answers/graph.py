@@ -132,21 +132,21 @@ def _member(graph: Graph, row: Row, mesh: str) -> str:
 
 
 def _route(graph: Graph, route: Row, ids: Mapping[str, str]) -> None:
-    """Add the bridges of one path, from mesh to mesh, and the prefix behind the last one."""
-    path, bridges = _texts(route.get("path")), _texts(route.get("bridges"))
-    if not path or not bridges:
+    """Add the bridges of one route, from mesh to mesh, and the prefix behind the last one."""
+    meshes, bridges = _texts(route.get("path")), _texts(route.get("bridges"))
+    if not meshes or not bridges:
         return
     prefix = str(route.get("prefix", ""))
-    at = _mesh(graph, path[0], ids)
+    at = _mesh(graph, meshes[0], ids)
     for index, name in enumerate(bridges):
         # Only the first bridge is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {at}"
         known = key in graph.nodes
-        graph.add(Node(key, Kind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(path) else ()))
+        graph.add(Node(key, Kind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(meshes) else ()))
         if index > 0 or not known:
             graph.join(at, key, Link.BRIDGE)
-        if index + 1 < len(path):
-            at = _mesh(graph, path[index + 1], ids)
+        if index + 1 < len(meshes):
+            at = _mesh(graph, meshes[index + 1], ids)
             if (at, key, Link.MEMBER) not in graph.edges:
                 graph.join(key, at, Link.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
         else:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from ipaddress import IPv6Network
 from typing import Any
 
 from smeg import messages as m
@@ -20,7 +21,6 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
-from smeg.model.members import Members
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
@@ -36,6 +36,7 @@ _KIND_BY_REASON: Mapping[str, str] = {
     "quarantined": "quarantined",
     "usurping": "usurping",
 }
+"""The kind of the event, by the reason why a node is no longer a member."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +91,12 @@ class Journal:
         """The events from `number` on, in the mesh of this name, or in all if it is empty. If `run` is an earlier one,
         all events are returned. If `number` is None, the `last` events are."""
         first = self._next - len(self._events)
-        start = self._next - last if number is None else number if run == self._run else 1
+        if number is None:
+            start = self._next - last
+        elif run == self._run:
+            start = number
+        else:
+            start = 1
         rows = [
             {"number": number, "time": wall, **asdict(event)}
             for number, (wall, event) in enumerate(self._events, first)
@@ -107,11 +113,11 @@ class Journal:
                 yield Event("mesh-works", message.name, text=f"this node has the address {message.address}")
             case m.MeshStopped() if view is not None:
                 yield Event("mesh-ended", view.name, text=message.problem.message if message.problem else "")
+            case m.UplinkChanged() if message.reached:
+                yield Event("uplink", text="the targets of exitProbe answer")
             case m.UplinkChanged():
-                text = (
-                    "answer" if message.reached else "do not answer, so this node does not advertise what is behind it"
-                )
-                yield Event("uplink", text=f"the targets of exitProbe {text}")
+                text = "the targets of exitProbe do not answer, so this node does not advertise what is behind it"
+                yield Event("uplink", text=text)
             case m.MembersChanged() if view is not None and view.members is not None:
                 yield from _member_events(message, view.members, view)
             case m.LivenessChanged() if view is not None and view.liveness is not None:
@@ -147,13 +153,13 @@ def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshV
             if key in table:
                 yield _member_event(kind, table[key], view)
     if new.leader != old.leader:
-        yield _leader_event(new.leader, table, view)
+        yield _leader_event(new.leader, view)
 
 
-def _leader_event(leader: NodeKey | None, table: Members, view: MeshView) -> Event:
+def _leader_event(leader: NodeKey | None, view: MeshView) -> Event:
     if leader is None:
         return Event("leader", view.name, text="there is no leader")
-    member = table.get(leader)
+    member = view.table.get(leader)
     return _member_event("leader", member, view) if member is not None else Event("leader", view.name, node_id(leader))
 
 
@@ -170,14 +176,16 @@ def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView
     for prefix in changed[:MAX_PER_CHANGE]:
         via = new_routes.get(prefix, ())
         names = " and ".join(view.display_name(key) for key in via)
-        text = f"{prefix} through {names}" if via else f"{prefix} can no longer be reached"
-        yield Event("route", view.name, node_id(via[0]) if via else "", view.display_name(via[0]) if via else "", text)
+        if via:
+            yield Event("route", view.name, node_id(via[0]), view.display_name(via[0]), f"{prefix} through {names}")
+        else:
+            yield Event("route", view.name, text=f"{prefix} can no longer be reached")
     if len(changed) > MAX_PER_CHANGE:
         yield Event("route", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more routes have changed")
 
 
-def _by_prefix(routes: Iterable[Route]) -> dict[Any, tuple[NodeKey, ...]]:
-    found: dict[Any, tuple[NodeKey, ...]] = {}
+def _by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[NodeKey, ...]]:
+    found: dict[IPv6Network, tuple[NodeKey, ...]] = {}
     for route in routes:
         found[route.prefix] = (*found.get(route.prefix, ()), route.via)
     return found

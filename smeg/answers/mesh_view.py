@@ -1,4 +1,8 @@
-"""The known state of one mesh, from the newest snapshot of each of its actors. Answers are made from it."""
+"""The state of one mesh, from the newest snapshot of each of its actors. Answers are made from it.
+
+To show a new snapshot, give it a field and a case in `MeshView.update`, and add Control to its receivers in
+`actors/wiring.py`.
+"""
 
 from __future__ import annotations
 
@@ -57,12 +61,15 @@ class MeshView:
     digest: bytes = b""
     """The digest of the replica."""
     agreed: m.ReplicasCompared | None = None
+    """The watched members whose replicas are equal to this node's, and the others."""
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
     plan: DeviceState | None = None
+    """The configuration that the interface has."""
     busy_port: int = 0
     """The UDP port of the mesh, if another program uses it. Otherwise 0."""
     handshakes: dict[bytes, PeerStats] = field(default_factory=dict)
+    """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
     silent_tunnels: Mapping[NodeKey, m.Silence] = field(default_factory=dict)
     """Members whose tunnels do not answer."""
     next_hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
@@ -88,10 +95,13 @@ class MeshView:
         self.history.update(message, wall)
         match message:
             case m.MeshAnnounced():
-                self.phase, self.device_reported = message.state, False
+                self.phase = message.state
+                self.device_reported = False
             case m.MeshStarted():
                 self.started = message
-                self.phase, self.address, self.interface = "started", message.address, message.interface
+                self.phase = "started"
+                self.address = message.address
+                self.interface = message.interface
             case m.MembersChanged():
                 self.gone.remember(self.table, message.gone)
                 self.members = message
@@ -99,7 +109,8 @@ class MeshView:
                 self.is_member = own is not None
                 self.address = str(own.address) if own is not None else self.address
             case m.AuthorityChanged():
-                self.authority, self.admin_count = message, len({admin.key for admin in message.admins})
+                self.authority = message
+                self.admin_count = len({admin.key for admin in message.admins})
             case m.LivenessChanged():
                 self.liveness = message
             case m.AnnexesChanged():
@@ -119,10 +130,12 @@ class MeshView:
             case m.EpochSeen():
                 self.epoch = message.epoch
             case m.DeviceReady():
-                self.interface, self.backend = message.interface, message.backend
+                self.interface = message.interface
+                self.backend = message.backend
                 self.busy_port = message.occupied_port
             case m.DeviceApplied():
-                self.plan, self.device_reported = message.plan, True
+                self.plan = message.plan
+                self.device_reported = True
             case m.DeviceFailed():
                 self.device_reported = True
             case m.PeerStatsRead():
@@ -130,7 +143,8 @@ class MeshView:
             case m.TunnelsSeen():
                 self.silent_tunnels = message.silent
             case m.PathsChanged():
-                self.next_hops, self.direct_tunnels = message.hops, message.dialled
+                self.next_hops = message.hops
+                self.direct_tunnels = message.dialled
                 self.small_udp_only = message.small_packets_only
             case m.TcpTunnels():
                 self.tcp = message
@@ -195,7 +209,9 @@ class MeshView:
 
     def state_of(self, key: NodeKey) -> str:
         """The state of a member: `alive`, `daemon-down` or `pruned`."""
-        return "pruned" if key in self.pruned else "daemon-down" if key in self.down else "alive"
+        if key in self.pruned:
+            return "pruned"
+        return "daemon-down" if key in self.down else "alive"
 
     def member_states(self) -> Iterator[tuple[Member, str]]:
         """Each member with its state, including the quarantined ones."""
@@ -237,6 +253,10 @@ class MeshView:
     def node_reference(self, key: NodeKey) -> dict[str, str]:
         """The fields by which an answer refers to a node."""
         return {"node": node_id(key), "name": self.display_name(key)}
+
+    def advertiser(self, key: NodeKey) -> dict[str, str]:
+        """The fields about a member that is an exit or shares a network. It does that even if its daemon is down."""
+        return {**self.node_reference(key), "mesh": self.name, "state": "pruned" if key in self.pruned else "alive"}
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""

@@ -1,10 +1,10 @@
 """Every metric: its name by the conventions of Prometheus, its meaning, and where its values come from.
 
-A new metric needs one entry in `METRICS`, and its row in `docs/metrics.md`, which `table` prints. If it counts events,
-`metrics.py` also needs a counter, and the Control actor has to get a message for each event (`actors/wiring.py`).
+A new metric needs one entry in `METRICS`, and its row in `docs/metrics.md`, which `table` prints. To count how often
+something happens in a mesh, use `MeshCounters.messages` or `MeshCounters.events`: they count every message that Control
+receives, and every event of `smeg-cli watch`.
 
-A label has few values, such as a mesh, a role or a reason. It is never a member or
-an address.
+A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
 
 Every counter exists from the start, with the value 0. Prometheus takes the first value that it sees as the beginning,
 so a counter that appears later would lose its first events.
@@ -12,16 +12,33 @@ so a counter that appears later would lose its first events.
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
 
 from smeg import __version__
-from smeg.answers.exposition import Family, Samples, exposition
+from smeg import messages as m
+from smeg.answers.exposition import Family, Histogram, Samples, exposition
+from smeg.answers.journal import Event
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.metrics import MAX_LABEL_VALUES, Readings
+from smeg.answers.metrics import Process, Queue
 from smeg.answers.path_reports import PathReport
-from smeg.messages import Channel
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.model.device import KINDS, PeerStats
 
+LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
+"""The upper bounds of the histogram's buckets, in seconds."""
+ALARMS = (
+    "accept-failed", "advertise-refused", "bridged-around", "clock-differs", "double-counter", "hosts-unwritten",
+    "membership-ending", "membership-expired", "membership-orphaned", "membership-quarantined",
+    "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
+    "token-overdrawn", "too-many-offers",
+)  # fmt: skip
+"""The codes of alarms. Their counters start at 0."""
+MAX_LABEL_VALUES = 64
+"""values of a label that other nodes can influence. Further ones are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
 """seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
 of its paper)."""
@@ -31,8 +48,87 @@ DROPPED = (
     "stranger", "too-large", "tunnel", "wrong-parts",
 )  # fmt: skip
 """The reasons for which messages are dropped."""
-_CHANNELS = tuple(channel.name.lower() for channel in Channel)
+_CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
 _MESH = ("mesh",)
+
+
+@dataclass(slots=True)
+class MeshCounters:
+    messages: Counter[type[Message]] = field(default_factory=Counter)
+    """By type."""
+    events: Counter[str] = field(default_factory=Counter)
+    """By kind."""
+    route_changes: int = 0
+    latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BOUNDS))
+    operations: Mapping[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS.values(), 0))
+    received: int = 0
+    sent: int = 0
+
+    def count(self, message: Message, view: MeshView) -> None:
+        self.messages[type(message)] += 1
+        match message:
+            case m.DetectionTimes():
+                for seconds in message.after:
+                    self.latency.observe(seconds)
+            case m.RoutesChanged() if view.routes is not None and message.routes != view.routes.routes:
+                self.route_changes += 1
+            case m.DeviceApplied():
+                self.operations = message.operations
+            case m.PeerStatsRead():
+                self._count_traffic(message.stats, view.handshakes)
+
+    def _count_traffic(self, new: Mapping[bytes, PeerStats], old: Mapping[bytes, PeerStats]) -> None:
+        """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""
+        for key, current in new.items():
+            self.received += current.received
+            self.sent += current.sent
+            previous = old.get(key)
+            if previous is not None and previous.received <= current.received and previous.sent <= current.sent:
+                self.received -= previous.received
+                self.sent -= previous.sent
+
+
+class EventCounters:
+    def __init__(self) -> None:
+        self.alarms = Counter(dict.fromkeys(ALARMS, 0))
+        self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
+
+    def count(self, message: Message, view: MeshView | None) -> None:
+        """`view` is the mesh before this message, if this node is in that mesh."""
+        match message:
+            case m.Alarm():
+                code = message.problem.code
+                self.alarms[code if code in self.alarms or len(self.alarms) < MAX_LABEL_VALUES else "other"] += 1
+            case m.MeshStopped():
+                self.meshes.pop(message.mesh, None)
+            case _ if view is not None:
+                self.meshes[view.id].count(message, view)
+
+    def count_events(self, mesh: str, events: Iterable[Event]) -> None:
+        self.meshes[mesh].events.update(event.kind for event in events)
+
+
+@dataclass(frozen=True, slots=True)
+class Readings:
+    """Everything from which one page of metrics is made."""
+
+    node: NodeKey
+    status: Mapping[str, Any]
+    """The answer to `status`."""
+    views: Collection[MeshView]
+    counters: EventCounters
+    gossip: Mapping[str, int]
+    """The counters of the transport."""
+    queues: Mapping[str, Queue]
+    """The inboxes, by the names of their actors."""
+    process: Process
+
+    def by_mesh(self, read: Callable[[MeshView], Samples]) -> Samples:
+        """The label of a mesh ends with the beginning of its id, because two meshes may have the same name."""
+        return {f"{view.name}@{view.id[:8]}": read(view) for view in self.views}
+
+    def counted_by_mesh(self, read: Callable[[MeshCounters], Samples]) -> Samples:
+        return self.by_mesh(lambda view: read(self.counters.meshes[view.id]))
 
 
 def _members(view: MeshView) -> Samples:
@@ -48,8 +144,8 @@ def _by_channel(daemon: Readings, unit: str) -> Samples:
 
 
 def _with_prefix(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
-    """The counters of the transport whose names have this prefix, by the rest of their names. The `expected` ones are 0
-    until they count."""
+    """The counters of the transport whose names have this prefix, by the rest of their names. A counter in `expected`
+    is 0 if the transport does not have it yet."""
     found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
     return dict.fromkeys(expected, 0) | found
 
@@ -103,7 +199,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
     Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH):
         lambda daemon: daemon.by_mesh(lambda view: view.leader == daemon.node),
     Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.leader_changes),
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.events["leader"]),
     Family("smegmesh_epoch", "gauge", "The newest refresh epoch that this node has seen.", labels=_MESH):
         lambda daemon: daemon.by_mesh(lambda view: view.epoch),
     Family("smegmesh_detection_latency_seconds", "histogram", "From the last sign of life of a watched member until "
@@ -138,7 +234,7 @@ METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
            labels=("mesh", "operation")):
         lambda daemon: daemon.counted_by_mesh(lambda counters: counters.operations),
     Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.", labels=_MESH):
-        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.device_failures),
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.messages[m.DeviceFailed]),
     Family("smegmesh_wireguard_peers", "gauge", "Peers on the interface by their last handshake: recent, within three "
            "minutes; old; never.", labels=("mesh", "handshake")):
         lambda daemon: daemon.by_mesh(_peers_by_handshake),

@@ -1,8 +1,8 @@
-"""Notes for the owner of a node. `status` and `doctor` show them, but nothing is wrong."""
+"""The notes of `status` and `doctor`: facts that the owner of a node should know, but that leave it healthy."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
@@ -15,28 +15,43 @@ from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysOnlyHere
 from smeg.messages.paths import NoKeyReason
 from smeg.model.load_sharing import DEFAULT
+from smeg.model.route_policy import RoutePolicy
 
 MESH_ADDRESSES_OPEN = "mesh-addresses-open"
 """The code of the note that hosts outside all meshes can reach this host at its mesh addresses."""
 
 
-def notes(views: Collection[MeshView], keys: KeysOnlyHere, is_exit: bool, ipv4: bool = False) -> list[Problem]:
-    """`keys` are the keys that exist in no backup. `ipv4`: exits carry IPv4, too."""
-    only_admin = sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2)
-    only_root = sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1)
-    found = [_key_without_backup("admin", only_admin, "invite or evict members")] if only_admin else []
-    found += [_key_without_backup("root", only_root, "add admins")] if only_root else []
-    using_exit = [view for view in views if any(route.prefix == DEFAULT for route in view.chosen_routes)]
-    found += [_ipv4_direct(view) for view in using_exit if not ipv4]
-    found += [note for view in views for note in _relays_can_read(view)]
-    found += [_port_busy(view) for view in views if view.busy_port and view.plan is not None]
-    found += [_NO_ML_KEM] if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views) else []
-    return [*found, _IPV6_EXIT] if is_exit and not ipv4 else found
+def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
+    """`keys` are the keys that exist in no backup."""
+    notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy)]
+    if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
+        notes.append(_NO_ML_KEM)
+    for view in views:
+        notes += _relays_can_read(view)
+        notes += _port_busy(view)
+        notes += _udp_blocked(view, node)
+        notes += _alone(view, node)
+        notes += _absent_members(view)
+        notes += shared_name(view, node)
+    return notes
 
 
-def member_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    """Notes about the other members of a mesh."""
-    return [*_udp_blocked(view, node), *_alone(view, node), *_absent_members(view), *shared_name(view, node)]
+def _keys_without_backup(views: Collection[MeshView], keys: KeysOnlyHere) -> Iterator[Problem]:
+    if only_admin := sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2):
+        yield _key_without_backup("admin", only_admin, "invite or evict members")
+    if only_root := sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1):
+        yield _key_without_backup("root", only_root, "add admins")
+
+
+def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
+    """Notes if this node uses an exit or is one, and IPv4 does not go through it."""
+    if policy.ipv4:
+        return
+    for view in views:
+        if any(route.prefix == DEFAULT for route in view.chosen_routes):
+            yield _ipv4_direct(view)
+    if policy.is_exit:
+        yield _IPV6_EXIT
 
 
 def _alone(view: MeshView, node: NodeKey) -> list[Problem]:
@@ -121,11 +136,13 @@ def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
     return first_few(map(view.display_name, keys))
 
 
-def _port_busy(view: MeshView) -> Problem:
+def _port_busy(view: MeshView) -> list[Problem]:
     port = view.listen_port
+    if not view.busy_port or port is None:
+        return []
     message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port} for now"
     hint = f"open UDP port {port} in your firewall; or end that program (`ss -lunp` shows it) and restart smeg-node"
-    return Problem("port-taken", message, hint)
+    return [Problem("port-taken", message, hint)]
 
 
 def _udp_blocked(view: MeshView, node: NodeKey) -> list[Problem]:

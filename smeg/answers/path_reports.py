@@ -79,10 +79,10 @@ class PathReport:
         """The path to a member and the reason for it, for the log."""
         path = self.path(member)
         reason = self.reason(member, path)
-        relay = (
-            f" {self._view.display_name(path.next_hop)}" if path.kind == "relay" and path.next_hop is not None else ""
-        )
-        return f"{path.kind}{relay}{': ' if reason else ''}{reason}"
+        text = path.kind
+        if path.kind == "relay" and path.next_hop is not None:
+            text += f" {self._view.display_name(path.next_hop)}"
+        return f"{text}: {reason}" if reason else text
 
     def fields(self, member: NodeKey) -> dict[str, Any]:
         """The path to a member, its age and the reason for it, and its quality while it is in use."""
@@ -133,7 +133,7 @@ class PathReport:
         return derive_paths(own, view.table, view.pruned, view.next_hops, view.direct_tunnels, silent, view.down)
 
     def _has_tunnel(self, member: NodeKey) -> bool:
-        """Whether this node has a tunnel with the member itself, whoever relays it."""
+        """Whether this node has a tunnel with the member itself, directly or through a relay."""
         return self._hops is not None and self._hops.via(member) == member
 
     def next_hop(self, member: NodeKey) -> NodeKey | None:

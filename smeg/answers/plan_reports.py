@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -61,17 +61,17 @@ def changes(
     """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
     `LocalError`."""
     applied = _applied(view)
-    chosen = (routes.routes, routes.own_routes) if routes is not None else ((), ())
-    pruned = view.pruned | without
-    inputs = View(view.id, own, view.table, pruned, chosen[0], applied.listen_port, applied.mtu, keepalive, chosen[1])
+    inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
     inputs = replace(inputs, behind=applied.behind, rekeyed=_rekeyed(view, own, applied))
+    if routes is not None:
+        inputs = replace(inputs, routes=routes.routes, own_routes=routes.own_routes)
 
-    def choose(members: Sequence[Member]) -> list[Endpoint | None]:
-        """Take the endpoints that the interface has. Names are not resolved here."""
-        peers = ((member, applied.peers.get(member.certified.wireguard)) for member in members)
-        return [p.endpoint if p is not None else next(iter(member.direct_endpoints), None) for member, p in peers]
+    def present_endpoint(member: Member) -> Endpoint | None:
+        """The endpoint that the interface has for a member, or else its first one. Names are not resolved here."""
+        peer = applied.peers.get(member.certified.wireguard)
+        return peer.endpoint if peer is not None else next(iter(member.direct_endpoints), None)
 
-    desired = desired_state(inputs, choose)
+    desired = desired_state(inputs, lambda members: [present_endpoint(member) for member in members])
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
@@ -88,11 +88,14 @@ def _applied(view: MeshView) -> DeviceState:
 def _rekeyed(view: MeshView, own: NodeKey, applied: DeviceState) -> frozenset[NodeKey]:
     """The members whose former keys are still in use."""
     formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
-    ours = overlay_prefix(view.id) in applied.own_routes
-    return frozenset(key for key, former in formers if (ours if key == own else former.wireguard in applied.peers))
+    keeps_own_key = overlay_prefix(view.id) in applied.own_routes
+    return frozenset(
+        key for key, former in formers if (keeps_own_key if key == own else former.wireguard in applied.peers)
+    )
 
 
 def _names(view: MeshView) -> dict[bytes, str]:
+    """The name of the member for each WireGuard key."""
     members = view.table.values()
     formers = ((member, member.certified.former) for member in members)
     return {

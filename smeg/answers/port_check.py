@@ -6,6 +6,7 @@ If no member could run the test, the finding names the active firewalls instead.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from smeg.answers.findings import Facts, Finding, Firewall, MeshTest, Port, State
 from smeg.answers.wording import with_and
@@ -21,10 +22,19 @@ HOW_TO_PERSIST = {
 """Advice for the firewalls that lose their rules at a reboot."""
 
 
+class _Result(NamedTuple):
+    port: Port | None
+    """None for pings."""
+    label: str
+    reached: list[str]
+    """The members whose packets arrived."""
+    missed: list[str]
+
+
 def own_ports(facts: Facts, config: Config) -> list[Port]:
     """The ports of this host that other hosts have to reach."""
     daemon = facts.daemon
-    gossip = daemon.gossip_port if daemon is not None else config.gossip_port
+    gossip = _gossip_port(facts, config)
     tunnels = {port for _, port in daemon.tunnels if port} if daemon is not None else set()
     found = [("tcp", gossip)] if gossip else []
     found += [("tcp", facts.code_port)] if facts.code_port else []
@@ -65,17 +75,22 @@ def _nobody_answers(facts: Facts) -> bool:
     return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
 
 
-def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[tuple[Port | None, str, list[str], list[str]]]:
-    """For each tested port, and for pings through the mesh: the port (None for pings), a label, the members whose
-    packets arrived, and the members whose packets did not."""
-    gossip = facts.daemon.gossip_port if facts.daemon is not None else config.gossip_port
-    ports = [] if config.is_client else [(("tcp", gossip), "tcp"), (("udp", test.port), "udp")]
-    for port, field in (*ports, (None, "ping")):
-        label = f"{port[0].upper()} port {port[1]}" if port is not None else f"{test.interface} (pings)"
-        results = {result["member"]: result.get(field) for result in test.results}
-        reached, missed = ([name for name, found in results.items() if found is wanted] for wanted in (True, False))
+def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[_Result]:
+    """The result for each tested port, and for pings through the mesh."""
+    ports = [] if config.is_client else [("tcp", _gossip_port(facts, config)), ("udp", test.port)]
+    for port in (*ports, None):
+        if port is None:
+            field, label = "ping", f"{test.interface} (pings)"
+        else:
+            field, label = port[0], f"{port[0].upper()} port {port[1]}"
+        reached = [result["member"] for result in test.results if result.get(field) is True]
+        missed = [result["member"] for result in test.results if result.get(field) is False]
         if reached or missed:
-            yield port, label, reached, missed
+            yield _Result(port, label, reached, missed)
+
+
+def _gossip_port(facts: Facts, config: Config) -> int:
+    return facts.daemon.gossip_port if facts.daemon is not None else config.gossip_port
 
 
 def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
@@ -95,8 +110,7 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
     if good:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
-    if any("ping" not in result for result in test.results):
-        old = [result["member"] for result in test.results if "ping" not in result]
+    if old := [result["member"] for result in test.results if "ping" not in result]:
         message = f"{with_and(old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
 

@@ -1,6 +1,7 @@
 """The commands that the Control actor answers from its dashboard, without asking another actor.
 
-Users with read-only access to the control socket may send those that are also in `VIEWING` of `smeg/requests.py`.
+A new one needs an entry in `QUERIES`. Users with read-only access to the control socket may send it if it is also in
+`VIEWING` of `smeg/requests.py`. Every answer may raise `LocalError`, which becomes the error of the command.
 """
 
 from __future__ import annotations
@@ -9,7 +10,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
+from smeg.answers.exits import exits
+from smeg.answers.shares import shared
+from smeg.documents.addresses import node_id
+from smeg.errors import LocalError
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,21 +41,37 @@ class Query:
 def _why(board: Dashboard, query: Query) -> dict[str, Any]:
     """With a source or a port, the question is about the rules. Otherwise it is about the path."""
     if "source" in query.arguments or "port" in query.arguments:
-        return board.allowed(query.text("source"), query.text("destination"), query.text("port"), query.wall)
+        return _is_allowed(board, query)
     return board.why(query.text("destination"), query.wall, query.now)
 
 
+def _is_allowed(board: Dashboard, query: Query) -> dict[str, Any]:
+    """Whether the rules let one member reach another. The first mesh that knows both names answers."""
+    source = query.text("source") or node_id(board.node)
+    failure = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+    for view in sorted(board.meshes.values(), key=lambda view: view.name):
+        try:
+            return board.rules(view.id, query.wall).why(source, query.text("destination"), query.text("port"))
+        except LocalError as error:
+            failure = error
+    raise failure
+
+
+def _routes(board: Dashboard, query: Query) -> dict[str, Any]:
+    return board.route_reports(query.wall).routes(board.find(query.mesh) if query.mesh else None)
+
+
 QUERIES: Mapping[str, Callable[[Dashboard, Query], dict[str, Any]]] = {
-    "converge": lambda board, query: board.converge(query.mesh),
+    "converge": lambda board, query: convergence(board.find(query.mesh), board.node),
     "events": lambda board, query: board.events(query.mesh, query.get("run"), query.get("since"), query.get("last")),
-    "exits": lambda board, query: board.exits(),
+    "exits": lambda board, query: exits(board.meshes.values(), board.node, board.policy),
     "list-meshes": lambda board, query: board.list_meshes(),
     "members": lambda board, query: board.members(query.mesh, query.get("state"), query.wall, query.now),
     "plan": lambda board, query: board.plan(query.mesh, query.get("without"), query.wall),
-    "routes": lambda board, query: board.routes(query.mesh, query.wall),
+    "routes": _routes,
     "rules": lambda board, query: board.rules(query.mesh, query.wall).show(),
     "rules-check": lambda board, query: board.rules(query.mesh, query.wall).check(query.text("text")),
-    "shares": lambda board, query: board.shares(query.get("networks")),
+    "shares": lambda board, query: shared(board.meshes.values(), board.node, board.policy, query.get("networks")),
     "status": lambda board, query: board.status(query.mesh, query.now),
     "why": _why,
 }

@@ -8,7 +8,7 @@ from operator import or_
 from typing import Any
 
 from smeg.answers.mesh_view import MeshView
-from smeg.documents.addresses import node_id, overlay_prefix
+from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting, newest, versions
 from smeg.errors import LocalError
@@ -19,15 +19,16 @@ from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, kno
 from smeg.rules.reading import INTERNET, MAX_TEXT, PREFIXES, read
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import Checked, Remarks, SignedRules, check, rules_in
-from smeg.wire import END_TO_END_SINCE as KNOW_RULES_SINCE
+from smeg.wire import END_TO_END_SINCE
 
 SHOWN_MISTAKES = 10
-_UNPROVEN = {
+_FORGEABLE = {
     Kind.PHONE: "the member that serves a phone can send in its name",
     Kind.NETWORK: "the member in front of a network can send in its name",
     Kind.OUTSIDE: "every bridge between the meshes can send in its name",
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
 }
+"""Why the source address of a packet may be forged, for each kind of source."""
 
 
 class RulesReport:
@@ -51,7 +52,7 @@ class RulesReport:
         """The rules, and which members enforce them."""
         signed, present = rules_in(self._settings), self._current
         entities = self._entities()
-        rows = [self._enforcing(key) for key in self._view.table]
+        rows = [self._enforcement_row(key) for key in self._view.table]
         return {
             "mesh": self._view.reference,
             "version": present.version if present is not None else 0,
@@ -61,18 +62,18 @@ class RulesReport:
             "trial_until": signed.until or None,
             "members": rows,
             "phones": sum(entity.kind is Kind.PHONE for entity in entities),
-            "unproven": list(self._unproven(signed.access(entities))) if signed.text is not None else [],
+            "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
             "gone": _gone(signed, entities),
             "lost_by": [self._signer(each) for each in self._superseded()],
         }
 
-    def _unproven(self, access: Access) -> Iterator[str]:
+    def _forgeable_sources(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source whose packets others could forge."""
         allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
         decrypted = self._view.relays.decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
         unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
-        for kind, words in _UNPROVEN.items():
+        for kind, words in _FORGEABLE.items():
             if found := [each for each in unproven if each.kind is kind]:
                 yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
@@ -85,25 +86,40 @@ class RulesReport:
         """The name of the member whose admin key has signed a setting."""
         authority = self._view.authority
         issuer = authority.issuers.get(setting.by) if authority is not None else None
-        if issuer is None or issuer.key in self._view.table:
-            return self._view.display_name(NodeKey(issuer.key)) if issuer is not None else ""
-        # The first admin key is not that of its node, which no peer has let in.
-        founders = [each.record.name for each in self._view.table.values()
-                    if each.certified.countersigner is None and each.certified.serial == issuer.serial]  # fmt: skip
+        if issuer is None:
+            return ""
+        if issuer.key in self._view.table:
+            return self._view.display_name(NodeKey(issuer.key))
+        # The first admin key differs from the key of its node. That node is the one that no peer has admitted.
+        founders = [
+            member.record.name
+            for member in self._view.table.values()
+            if member.certified.countersigner is None and member.certified.serial == issuer.serial
+        ]
         return founders[0] if len(founders) == 1 else "an admin"
 
-    def _enforcing(self, key: NodeKey) -> dict[str, Any]:
+    def _enforcement_row(self, key: NodeKey) -> dict[str, Any]:
         """Whether a member enforces the newest rules."""
         member, present = self._view.table[key], self._current
         version, problem = read_body(self._view.member_annexes.get(key, {}))
-        if member.record.protocol < KNOW_RULES_SINCE:
+        # Rules came with the same version of gossip as encrypted relaying.
+        if member.record.protocol < END_TO_END_SINCE:
             problem = "runs an older version of smegmesh"
         wanted = present.version if present is not None and present.value else 0
         alive = self._view.state_of(key) == "alive"
-        state = "enforced" if version >= wanted else "not yet" if alive else "off"
-        state = "cannot" if problem else state
-        about = {"name": member.record.name, "node": node_id(key), "alive": alive}
-        return {**about, "state": state, "version": version, "problem": problem}
+        if problem:
+            state = "cannot"
+        elif version >= wanted:
+            state = "enforced"
+        else:
+            state = "not yet" if alive else "off"
+        return {
+            **self._view.node_reference(key),
+            "alive": alive,
+            "state": state,
+            "version": version,
+            "problem": problem,
+        }
 
     def _checked(self, text: str) -> Checked:
         if len(text) > MAX_TEXT:
@@ -127,7 +143,7 @@ class RulesReport:
                 {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
                 for each in changes
             ],
-            "unable": [row for row in map(self._enforcing, self._view.table) if row["state"] == "cannot"],
+            "unable": [row for row in map(self._enforcement_row, self._view.table) if row["state"] == "cannot"],
         }
 
     def request(self, arguments: Mapping[str, Any]) -> dict[str, Any]:

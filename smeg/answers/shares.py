@@ -17,13 +17,13 @@ from smeg.routing.advertisement_labels import networks_behind
 
 
 def shared(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: object) -> dict[str, Any]:
-    """`meshes` says where all members have IPv4 addresses, and where this node's certificate allows it to ask for them
-    and to share all of `networks`, if there are any. Raises `LocalError` if one of `networks` is none."""
+    """For each mesh, the answer says whether all members have IPv4 addresses, whether this node may ask for that, and
+    whether it may share all of `networks`. Raises `LocalError` if `networks` has something that is no network."""
     wanted = [read_network(str(each)) for each in networks] if isinstance(networks, list) else []
     meshes = [
         {
             **view.reference,
-            "may_share": _allowed(view, own, wanted),
+            "may_share": _may_share(view, own, wanted),
             "ipv4_for_all": view.ipv4.for_all or policy.ipv4_for_all,
             "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
         }
@@ -33,7 +33,7 @@ def shared(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, netwo
     return {"shares": rows, "meshes": meshes}
 
 
-def _allowed(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
+def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
     if own not in view.table or not networks:
         return False
     grant = view.table[own].certified.grant
@@ -47,8 +47,7 @@ def _rows(view: MeshView, own: NodeKey) -> Iterator[dict[str, Any]]:
     found, mesh = shares(view.table, annexes), view.ipv4.network
     ranges = holders(found)
     for key in sorted(annexes.keys() & view.table.keys()):
-        state = "self" if key == own else "pruned" if key in view.pruned else "alive"
-        member = {**view.node_reference(key), "mesh": view.name, "state": state}
+        member = view.advertiser(key) | ({"state": "self"} if key == own else {})
         for share in found.get(key, ()):
             part = range_of(mesh, share) if ranges.get(share.range) == share.location else None
             is_used = (share.network, key) in used or (part, key) in used

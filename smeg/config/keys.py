@@ -53,6 +53,8 @@ MAX_TEXT = 64 * 1024
 """characters of a configuration file."""
 DEFAULT_GOSSIP_PORT = 51800
 DEFAULT_WIREGUARD_PORT = 51820
+MIN_MTU = 1280
+MAX_MTU = 9000
 MAX_PUBLIC_ENDPOINTS = 8
 MAX_ADVERTISED = 64
 MAX_RULES = 256
@@ -177,7 +179,7 @@ class FileConfig:
         _number(1, 65535),
         "The first UDP port to try. Each mesh takes the next free one, and keeps it. While another program uses that "
         "port, the mesh uses another, and `status` says which.", restart=True)] = DEFAULT_WIREGUARD_PORT
-    mtu: Annotated[int, Key(_number(1280, 9000, size, "bytes"), "The MTU of the WireGuard interfaces.")] = 1420
+    mtu: Annotated[int, Key(_number(MIN_MTU, MAX_MTU, size, "bytes"), "The MTU of the WireGuard interfaces.")] = 1420
     forwarding: Annotated[Literal["mesh", "host", "none"], Key(
         _choice("mesh", "host", "none"),
         "Where a peer may turn on IPv6 forwarding: for its meshes (needs Linux 6.17), for the host, or not at all.",

@@ -14,16 +14,22 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
+from smeg.answers.convergence import convergence
 from smeg.cli.connectivity import parse_ping_summary
 from tests.canned_daemon import CannedDaemon, canned_daemon
 from tests.typed import typed
 
 
+def converge(host: Host) -> dict[str, Any]:
+    return convergence(host.dashboard.find("demo"), host.key)
+
+
 def formed(seed: int, hosts: int) -> World:
     world = World(seed, hosts, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     world.form()
-    settled = world.run(60.0, lambda: all(host.dashboard.converge("demo")["converged"] for host in world.hosts))
+    settled = world.run(60.0, lambda: all(converge(host)["converged"] for host in world.hosts))
     assert settled, "a mesh in which nothing changes converges"
     return world
 
@@ -37,12 +43,12 @@ def alias(of: Host, among: Host) -> str:
 def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer: int) -> None:
     world = formed(seed, 5)
     own = world.hosts[writer]
-    before = own.dashboard.converge("demo")["digest"]
+    before = converge(own)["digest"]
     world.network.loss = 0.05
     own.ask("put-alias", mesh="demo", alias="new")
 
     def converged() -> bool:
-        answer = own.dashboard.converge("demo")
+        answer = converge(own)
         view = own.dashboard.find("demo")
         if answer["digest"] == before or view.agreed is None or view.agreed.root != view.digest:
             return False
@@ -59,23 +65,23 @@ def test_an_unreachable_member_is_lacking_until_it_is_pruned() -> None:
     own, other, cut = world.hosts
     cut.stall(60.0)
     own.ask("put-alias", mesh="demo", alias="new")
-    assert world.run(10.0, lambda: [row["name"] for row in own.dashboard.converge("demo")["lacking"]] == [cut.name])
-    assert not own.dashboard.converge("demo")["converged"]
+    assert world.run(10.0, lambda: [row["name"] for row in converge(own)["lacking"]] == [cut.name])
+    assert not converge(own)["converged"]
     assert alias(own, other) == "new"
-    assert world.run(40.0, lambda: own.dashboard.converge("demo")["converged"])
-    assert own.dashboard.converge("demo")["alive"] == 1
+    assert world.run(40.0, lambda: converge(own)["converged"])
+    assert converge(own)["alive"] == 1
 
 
 def test_a_mesh_of_one_member_has_converged() -> None:
     world = World(1, 1)
     world.start()
     world.form()
-    answer = world.hosts[0].dashboard.converge("demo")
+    answer = converge(world.hosts[0])
     assert (answer["converged"], answer["alive"], answer["heard"]) == (True, 0, 0)
 
 
 def test_a_large_mesh_is_reported_as_only_partly_checked() -> None:
-    answer = formed(3, 12).hosts[0].dashboard.converge("demo")
+    answer = converge(formed(3, 12).hosts[0])
     assert answer["heard"] < answer["alive"] == 11
     assert not answer["whole"]
 
@@ -143,5 +149,5 @@ def test_a_destination_without_a_path_is_not_pinged(daemon: CannedDaemon) -> Non
 
 @settings(deadline=None)
 @given(st.text())
-def test_any_output_of_ping_can_be_parsed(said: str) -> None:
-    assert parse_ping_summary(said)["sent"] >= 0
+def test_any_output_of_ping_can_be_parsed(output: str) -> None:
+    assert parse_ping_summary(output)["sent"] >= 0

@@ -13,6 +13,7 @@ from smeg.errors import LocalError
 def world() -> World:
     """Four hosts. The daemon of the second is down, and the third has crashed. The first and the fourth know both."""
     world = World(5, 4, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     world.form()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in world.hosts))

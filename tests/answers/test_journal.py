@@ -28,6 +28,7 @@ def told() -> list[tuple[str, str]]:
     """Kind and name of all events that the last of four hosts reports. The second host restarts, the third crashes for
     good and is evicted, and the first leaves, whether it leads or not."""
     world = World(5, 4, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     world.form()
     first, second, third, last = world.hosts

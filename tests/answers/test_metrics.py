@@ -27,6 +27,7 @@ from smeg.answers.metric_families import DROPPED, FAMILIES, table
 from smeg.answers.metrics import Process, Queue
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
 from smeg.errors import LocalError, Problem
+from smeg.schedule import Schedule
 from tests.builders import QUICK
 from tests.loopback import daemon_factory, form_mesh
 from tests.nodes import wait_for
@@ -52,7 +53,7 @@ def sampled(family: Family) -> list[str]:
 
 
 def values(samples: Samples, name: str, **labels: str) -> list[float]:
-    return [value for (found, said), value in samples.items() if found == name and labels.items() <= dict(said).items()]
+    return [value for (found, own), value in samples.items() if found == name and labels.items() <= dict(own).items()]
 
 
 def page_of(dashboard: Dashboard) -> Samples:
@@ -100,6 +101,7 @@ def test_names_keep_to_the_conventions() -> None:
 
 def test_a_death_shows_in_members_latency_and_the_change_of_leader() -> None:
     world = World(7, 5, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     world.form()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in world.hosts))
@@ -130,6 +132,7 @@ def test_a_death_shows_in_members_latency_and_the_change_of_leader() -> None:
 
 def test_every_counter_is_there_before_it_counts() -> None:
     world = World(7, 3, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     dashboard = world.hosts[0].dashboard
     world.form()
@@ -138,9 +141,11 @@ def test_every_counter_is_there_before_it_counts() -> None:
     assert world.run(30.0, lambda: set(world.hosts[0].members("demo").values()) == {"alive"})
     dashboard.update(m.GossipCounted({"messages-in:heartbeat": 5, "dropped-guest-rate": 1, "handshakes-deny": 1}))
     dashboard.update(m.Alarm("", Problem("accept-failed", "no connection can be accepted")))
+    dashboard.update(m.DeviceFailed(dashboard.find("demo").id, Problem("device-failed", "no")))
     after = page_of(dashboard)
+    assert values(after, "smegmesh_device_failures_total") == [1]
     counters = {name for family in FAMILIES if family.kind != "gauge" for name in sampled(family)}
-    assert {place for place in after if place[0] in counters} == {place for place in before if place[0] in counters}
+    assert {key for key in after if key[0] in counters} == {key for key in before if key[0] in counters}
     assert values(after, "smegmesh_messages_dropped_total", reason="guest-rate") == [1]
     assert values(after, "smegmesh_alarms_total", code="accept-failed") == [1]
 
@@ -155,6 +160,7 @@ def test_every_reason_to_drop_a_message_is_counted_from_the_start() -> None:
 def test_a_page_does_not_grow_with_the_mesh() -> None:
     def size(hosts: int) -> int:
         world = World(3, hosts, heartbeat_interval=1.0)
+        world.runtime.tracing = False
         world.start()
         world.form()
         assert world.run(30.0, lambda: len(world.hosts[0].members("demo")) == hosts)
@@ -171,8 +177,8 @@ def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
             node.start()
         form_mesh("home", one, two)
         wait_for("both are known", lambda: len(one.members("home")) == 2, 20)
-        place = one.ask("status")["metrics"]
-        port = int(place.rpartition(":")[2])
+        endpoint = one.ask("status")["metrics"]
+        port = int(endpoint.rpartition(":")[2])
 
         def page() -> Samples:
             status, text = get(("127.0.0.1", port))
@@ -196,14 +202,16 @@ def test_an_address_that_is_taken_is_a_problem_of_status(tmp_path: Path) -> None
     with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
         node = make(tmp_path / "one", metricsListen=f"127.0.0.1:{other.getsockname()[1]}")
         node.start()
-        wait_for("it is said", lambda: node.problems() == ["metrics-unusable"], 10)
+        wait_for("it is shown", lambda: node.problems() == ["metrics-unusable"], 10)
 
 
 # The server.
 
 
-def get(place: tuple[str, int], request: str = "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n") -> tuple[int, str]:
-    with socket.create_connection(place, 20) as client:
+def get(
+    endpoint: tuple[str, int], request: str = "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n"
+) -> tuple[int, str]:
+    with socket.create_connection(endpoint, 20) as client:
         client.sendall(request.encode("latin-1"))
         answer = b"".join(iter(lambda: client.recv(65536), b""))
     head, _, content = answer.decode().partition("\r\n\r\n")
@@ -293,7 +301,7 @@ def test_silent_connections_end_and_do_not_keep_others_out(bench: Bench) -> None
     assert bench.receive(bench.client("GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")).startswith(b"HTTP/1.1 200")
     assert len(bench.server.connections) <= MAX_CONNECTIONS
     bench.now = CONNECTION_TIMEOUT + 1
-    bench.server.tick(bench.now)
+    bench.server.act(Schedule(bench.now))
     assert not bench.server.connections
     for each in silent:
         each.close()
@@ -330,12 +338,12 @@ def expressions(node: Any) -> Iterator[str]:
 
 
 def test_every_expression_of_the_dashboard_and_the_alerts_names_metrics_and_labels_that_exist() -> None:
-    said = list(expressions(json.loads((DOCS / "examples" / "grafana.json").read_text())))
-    said += re.findall(r"expr: (.*)", (DOCS / "metrics.md").read_text())
-    assert len(said) > 20
+    queries = list(expressions(json.loads((DOCS / "examples" / "grafana.json").read_text())))
+    queries += re.findall(r"expr: (.*)", (DOCS / "metrics.md").read_text())
+    assert len(queries) > 20
     known = {name: family for family in FAMILIES for name in sampled(family)}
     used = set()
-    for expression in said:
+    for expression in queries:
         names = re.findall(r"smegmesh_\w+", expression)
         assert names, expression
         for name in names:

@@ -6,42 +6,50 @@ from dataclasses import replace
 
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
-from smeg.answers.notes import notes, shared_name
+from smeg.answers.notes import all_notes, shared_name
 from smeg.documents.certificates import Role
 from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route
+from smeg.errors import Problem
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
+from smeg.model.route_policy import RoutePolicy
 from tests.builders import MadeMesh, NodeLedger, grant, older, secret
+
+PLAIN = RoutePolicy()
+
+
+def notes(views: list[MeshView], keys: m.KeysOnlyHere, policy: RoutePolicy = PLAIN) -> list[Problem]:
+    return all_notes(views, node_key(secret("own")), keys, policy)
 
 
 def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     view = MeshView("a" * 32, "home")
     nothing = m.KeysOnlyHere(0, frozenset())
-    assert notes([view], nothing, False) == []
+    assert notes([view], nothing) == []
     view.routes = m.RoutesChanged(view.id, 1, (Route(DEFAULT, node_key(secret("exit"))),))
-    (used,) = notes([view], nothing, False)
+    (used,) = notes([view], nothing)
     assert "IPv4 still leaves this host directly" in used.message
-    (_, offered) = notes([view], nothing, True)
+    (_, offered) = notes([view], nothing, RoutePolicy(behind=frozenset({DEFAULT})))
     assert offered.code == used.code == "exit-ipv6-only"
 
 
 def test_admin_keys_that_exist_only_here_are_one_note() -> None:
     views = [MeshView(letter * 32, name) for letter, name in zip("abc", ("home", "shop", "lab"), strict=True)]
     first, everything = frozenset({views[0].id}), frozenset(view.id for view in views)
-    (one,) = notes(views, m.KeysOnlyHere(1, first, first), False)
+    (one,) = notes(views, m.KeysOnlyHere(1, first, first))
     assert one.message == (
         "the admin key of home exists only on this machine; if it is lost, nobody can invite or evict members"
     )
-    (all_,) = notes(views, m.KeysOnlyHere(1, everything), False)
+    (all_,) = notes(views, m.KeysOnlyHere(1, everything))
     assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
 
 
 def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
     view = MeshView("a" * 32, "home", admin_count=2)
     mesh = frozenset({view.id})
-    assert notes([view], m.KeysOnlyHere(1, mesh), False) == []
-    (note,) = notes([view], m.KeysOnlyHere(1, mesh, mesh), False)
+    assert notes([view], m.KeysOnlyHere(1, mesh)) == []
+    (note,) = notes([view], m.KeysOnlyHere(1, mesh, mesh))
     assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
 
 
@@ -66,12 +74,12 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
         ledger.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
     view = MeshView(mesh.id, "home")
 
-    def said(members: Members) -> str:
+    def messages(members: Members) -> str:
         view.members = m.MembersChanged(mesh.id, 1, members)
-        return " ".join(note.message for note in notes([view], m.KeysOnlyHere(0, frozenset()), False))
+        return " ".join(note.message for note in notes([view], m.KeysOnlyHere(0, frozenset())))
 
-    assert said(ledger.members) == ""
-    assert said(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"
+    assert messages(ledger.members) == ""
+    assert messages(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"
     peer = ledger.members[founder.key]
     unable = ledger.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
-    assert said(unable) == "relays in home can read the packets of clients, because of peer"
+    assert messages(unable) == "relays in home can read the packets of clients, because of peer"

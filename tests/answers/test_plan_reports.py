@@ -14,6 +14,7 @@ from smeg.errors import LocalError
 def world() -> World:
     """Four peers in a mesh."""
     world = World(7, 4, heartbeat_interval=1.0)
+    world.runtime.tracing = False
     world.start()
     world.form()
     assert world.run(30.0, lambda: all(set(host.members("demo").values()) == {"alive"} for host in world.hosts))

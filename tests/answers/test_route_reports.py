@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Network, IPv6Network
+from typing import Any
 
 import pytest
 
@@ -10,6 +11,7 @@ from smeg import messages as m
 from smeg.answers.forecast import forecast
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.route_reports import RouteReports
+from smeg.answers.why import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.load_sharing import DEFAULT
@@ -29,15 +31,15 @@ def views(world: Meshes, daemon: Daemon) -> dict[str, MeshView]:
         if mesh.id not in daemon.credentials:
             continue
         view = found[mesh.id] = MeshView(mesh.id, label)
-        said = [
+        snapshots = [
             m.MeshStarted(mesh.id, label, "", "smeg0"),
             m.MembersChanged(mesh.id, 1, world.members(mesh.id)),
             m.LivenessChanged(mesh.id, 1, 1, None, dead),
             m.AnnexesChanged(mesh.id, 1, dict(world.annexes[mesh.id])),
             m.Admitted(mesh.id, tuple(daemon.credentials[mesh.id].certificates)),
-            *(said for said in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if said is not None),
+            *(each for each in (daemon.routes.get(mesh.id), daemon.advertisements.get(mesh.id)) if each is not None),
         ]
-        for message in said:
+        for message in snapshots:
             view.update(message, daemon.key)
     return found
 
@@ -46,6 +48,10 @@ def reports(world: Meshes, label: str, policy: RoutePolicy = PLAIN) -> RouteRepo
     daemon = world.daemons[label]
     known = views(world, daemon)
     return RouteReports(daemon.key, known, forecast(daemon.key, policy, known, (), WALL), WALL)
+
+
+def why(world: Meshes, label: str, destination: str, policy: RoutePolicy = PLAIN) -> dict[str, Any]:
+    return Tracer(reports(world, label, policy)).why(destination)
 
 
 def walk(answer: dict[str, object]) -> list[tuple[str, str, str]]:
@@ -58,7 +64,7 @@ def walk(answer: dict[str, object]) -> list[tuple[str, str, str]]:
 def test_why_names_every_bridge_and_every_mesh_on_the_way() -> None:
     world = chain()
     to = str(world.daemons["four"].address(world["d"]))
-    answer = reports(world, "one").why(to)
+    answer = why(world, "one", to)
     assert answer["reached"]
     assert walk(answer) == [("a", "here", "ab"), ("b", "ab", "bc"), ("c", "bc", "cd"), ("d", "cd", to)]
 
@@ -66,27 +72,27 @@ def test_why_names_every_bridge_and_every_mesh_on_the_way() -> None:
 def test_why_of_a_bridge_begins_in_the_mesh_that_is_nearer() -> None:
     world = chain()
     to = str(world.daemons["four"].address(world["d"]))
-    assert walk(reports(world, "bc", BRIDGE).why(to)) == [("c", "here", "cd"), ("d", "cd", to)]
+    assert walk(why(world, "bc", to, BRIDGE)) == [("c", "here", "cd"), ("d", "cd", to)]
 
 
 def test_why_of_a_member_goes_to_it() -> None:
     world = chain()
     address = world.daemons["ab"].address(world["a"])
     for text in (str(address), "ab", node_id(world.daemons["ab"].key), "ab.a.smeg", "AB.a.mesh.example."):
-        answer = reports(world, "one").why(text)
+        answer = why(world, "one", text)
         assert (answer["destination"], answer["name"]) == (str(address), "ab in a")
         assert walk(answer) == [("a", "here", "ab")]
 
 
 def test_why_of_oneself_has_no_steps() -> None:
     world = chain()
-    answer = reports(world, "one").why("one")
+    answer = why(world, "one", "one")
     assert (answer["reached"], answer["steps"]) == (True, [])
 
 
 @pytest.mark.parametrize("text", ["2001:db8:9::1", "fd00::1"])
 def test_a_prefix_that_nobody_advertises_is_not_reached(text: str) -> None:
-    answer = reports(chain(), "one").why(text)
+    answer = why(chain(), "one", text)
     assert not answer["reached"]
     assert "advertises" in answer["problem"]
 
@@ -94,7 +100,7 @@ def test_a_prefix_that_nobody_advertises_is_not_reached(text: str) -> None:
 def test_an_address_that_nobody_has_is_not_reached() -> None:
     world = chain()
     nobody = str(overlay_prefix(world["a"].id)[1])
-    answer = reports(world, "one").why(nobody)
+    answer = why(world, "one", nobody)
     assert not answer["reached"]
     assert f"nobody in a has the address {nobody}" in answer["problem"]
 
@@ -103,7 +109,7 @@ def test_a_dead_member_is_not_reached() -> None:
     world = chain()
     world.daemons["ab"].alive = False
     world.settle()
-    answer = reports(world, "one").why("ab")
+    answer = why(world, "one", "ab")
     assert not answer["reached"]
     assert "does not answer" in answer["problem"]
 
@@ -111,7 +117,7 @@ def test_a_dead_member_is_not_reached() -> None:
 @pytest.mark.parametrize("text", ["", "nobody", "2001:db8::g", "192.0.2.300"])
 def test_an_unknown_destination_is_refused(text: str) -> None:
     with pytest.raises(LocalError):
-        reports(chain(), "one").why(text)
+        why(chain(), "one", text)
 
 
 def test_an_ipv4_address_is_reached_through_the_member_that_shares_its_network() -> None:
@@ -120,11 +126,10 @@ def test_an_ipv4_address_is_reached_through_the_member_that_shares_its_network()
     policy = RoutePolicy(shares=(Share(office, "oslo"),))
     world.add("gate", "a", policy, grant(prefixes=("::ffff:192.168.1.0/120",)))
     world.settle()
-    found = reports(world, "one")
-    answer = found.why("192.168.1.20")
+    answer = why(world, "one", "192.168.1.20")
     assert answer["reached"]
     assert [step["to"] for step in answer["steps"]] == ["gate", "192.168.1.20"]
-    answer = found.why("192.168.2.20")
+    answer = why(world, "one", "192.168.2.20")
     assert not answer["reached"]
     assert "smeg-cli shares" in answer["problem"]
 
@@ -134,7 +139,21 @@ def test_a_prefix_behind_a_node_ends_at_that_node() -> None:
     world.add("gateway", "b", RoutePolicy(behind=frozenset({LAN})))
     world.settle()
     to = "2001:db8:1::7"
-    assert walk(reports(world, "one").why(to)) == [("a", "here", "ab"), ("b", "ab", "gateway"), ("", "gateway", to)]
+    assert walk(why(world, "one", to)) == [("a", "here", "ab"), ("b", "ab", "gateway"), ("", "gateway", to)]
+
+
+@pytest.mark.parametrize("destination", ["2001:db8:1::7", "192.168.1.20"])
+def test_a_route_through_a_member_that_has_just_gone_is_not_reached(destination: str) -> None:
+    world = Meshes("a")
+    world.add("one", "a")
+    alone = m.MembersChanged(world["a"].id, 2, world.members(world["a"].id))
+    policy = RoutePolicy(behind=frozenset({LAN}), shares=(Share(IPv4Network("192.168.1.0/24"), "oslo"),))
+    world.add("gate", "a", policy, grant(prefixes=(str(LAN), "::ffff:192.168.1.0/120")))
+    world.settle()
+    routes = reports(world, "one")
+    assert Tracer(routes).why(destination)["reached"]
+    routes.views[alone.mesh].update(alone, routes.own)
+    assert not Tracer(routes).why(destination)["reached"]
 
 
 def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
@@ -145,11 +164,11 @@ def test_a_node_without_an_exit_gets_a_hint_how_to_use_one() -> None:
     world.add("keen", "a", keen)
     world.settle()
     away = "2a00:1450::1"
-    assert "exit use" in reports(world, "shy").why(away)["problem"]
-    assert walk(reports(world, "keen", keen).why(away)) == [("a", "here", "exit"), ("", "exit", away)]
+    assert "exit use" in why(world, "shy", away)["problem"]
+    assert walk(why(world, "keen", away, keen)) == [("a", "here", "exit"), ("", "exit", away)]
 
 
-def test_routes_lists_each_path_and_marks_the_chosen_ones() -> None:
+def test_routes_lists_each_route_and_marks_the_chosen_ones() -> None:
     world = chain()
     world.add("ab2", "ab", BRIDGE)
     world.add("abc", "ac", BRIDGE)

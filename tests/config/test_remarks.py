@@ -36,9 +36,9 @@ def test_settings_for_an_unknown_mesh_get_a_remark_with_a_suggestion() -> None:
     assert remarks(text, "file", None) == []
 
 
-@pytest.mark.parametrize("place", ["0.0.0.0:9478", '"*:9478"', '"[::]:9478"'])
-def test_metrics_on_every_address_get_a_remark(place: str) -> None:
-    (note,) = remarks(f"metricsListen: {place}", "file", None)
+@pytest.mark.parametrize("endpoint", ["0.0.0.0:9478", '"*:9478"', '"[::]:9478"'])
+def test_metrics_on_every_address_get_a_remark(endpoint: str) -> None:
+    (note,) = remarks(f"metricsListen: {endpoint}", "file", None)
     assert note.startswith("file:1: metricsListen: every address of this host serves the metrics")
 
 
@@ -55,11 +55,11 @@ def test_the_command_the_daemon_and_a_reload_give_the_same_remark(tmp_path: Path
         daemon.ask("new-mesh", name="paris")
         file = tmp_path / "node.yaml"
         file.write_text(f"runtimeDir: {daemon.socket.parent}\nmeshes:\n  pariss: {{acceptDefaults: true}}\n")
-        said = "node.yaml:3: meshes.pariss: this node is in no mesh with this name or id (did you mean paris?)"
+        remark = "node.yaml:3: meshes.pariss: this node is in no mesh with this name or id (did you mean paris?)"
         checked = CliRunner().invoke(main, ["config", "check", str(file), "--socket", str(daemon.socket)])
-        assert (checked.exit_code, said in checked.stderr) == (0, True)
+        assert (checked.exit_code, remark in checked.stderr) == (0, True)
         argv = [PROGRAMS / "smeg-node", "--check", "--config", file]
-        assert said in subprocess.run(argv, capture_output=True, text=True, check=True).stderr
+        assert remark in subprocess.run(argv, capture_output=True, text=True, check=True).stderr
         daemon.config.write_text(f"{daemon.config.read_text()}{file.read_text().partition(chr(10))[2]}")
         daemon.does("reload")
         assert "settings for a mesh that this node is not in" in daemon.log()

@@ -25,13 +25,14 @@ import zmq
 
 from smeg.edges.serving.control_group import (
     VIEWERS,
-    allow_viewers,
     close_to_groups,
     default_group,
     find_group,
     give_to_group,
     is_in_group,
     is_open_to_own_group,
+    let_group_connect,
+    let_group_enter,
     open_to_group,
 )
 from smeg.errors import LocalError, Problem, RemoteError
@@ -95,10 +96,9 @@ class ControlServer:
         if self._group is None:
             close_to_groups(path.parent)
             private_folder(path.parent)
-        viewer_group = default_group(viewers)
-        self._viewers = (
-            viewer_group if viewer_group is not None and allow_viewers(path.parent, None, viewer_group) else None
-        )
+        self._viewers = default_group(viewers)
+        if self._viewers is not None and not let_group_enter(path.parent, self._viewers):
+            self._viewers = None
         # Take the lock before the bind, because libzmq would take the path away from a running daemon.
         self._lock = StateLock(path.parent)
         self._path = path
@@ -113,6 +113,11 @@ class ControlServer:
             self.close()
             raise
 
+    @property
+    def _is_private(self) -> bool:
+        """Whether no group may use the socket."""
+        return self._group is None and self._viewers is None
+
     def _bind(self, address: str) -> None:
         with suppress(FileNotFoundError):
             # libzmq would remove any file at this path.
@@ -126,7 +131,7 @@ class ControlServer:
         try:
             # Each call adds one user to the filter. A filter for a group would only know the members that /etc/group
             # names.
-            for user in (os.geteuid(), 0) if self._group is self._viewers is None else ():
+            for user in (os.geteuid(), 0) if self._is_private else ():
                 self.socket.setsockopt(zmq.IPC_FILTER_UID, user)
         except zmq.ZMQError as error:
             message = "this libzmq cannot identify who connects to a local socket"
@@ -142,7 +147,7 @@ class ControlServer:
         if self._group is not None:
             give_to_group(self._path, self._group)
         if self._viewers is not None:
-            allow_viewers(self._path.parent, self._path, self._viewers)
+            let_group_connect(self._path, self._viewers)
 
     @property
     def descriptor(self) -> int:
@@ -176,7 +181,7 @@ class ControlServer:
     def _is_read_only(self, descriptor: int) -> bool:
         """Whether the process at the other end of this connection has read-only access. Raises `RemoteError` if it has
         none."""
-        if self._group is self._viewers is None:
+        if self._is_private:
             return False
         if is_in_group(descriptor, self._group, if_unknown=self._viewers is None):
             return False

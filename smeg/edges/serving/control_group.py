@@ -19,9 +19,11 @@ import socket
 import stat
 import struct
 from contextlib import suppress
+from enum import IntEnum
 from functools import reduce
 from operator import or_
 from pathlib import Path
+from typing import NamedTuple
 
 from smeg.errors import LocalError
 
@@ -29,16 +31,36 @@ API_GROUP = "smeg-api"
 """The group that may use the socket of root's daemon if no other is named, and if this host has it."""
 VIEWERS = "smegmesh"
 """The group with read-only access to root's daemon, if this host has it."""
-_FOLDER, _SOCKET = 0o710, 0o660
-_ACCESS = "system.posix_acl_access"
-_HEAD, _ENTRY = 4, struct.Struct("<HHI")
-_OWNER, _GROUP, _NAMED, _MASK, _OTHERS = 0x01, 0x04, 0x08, 0x10, 0x20
-"""The tags in an access list. `_NAMED` is for a group that does not own the file."""
-_ANY = 0xFFFFFFFF
+_FOLDER_MODE = 0o710
+_SOCKET_MODE = 0o660
+_ACCESS_LIST = "system.posix_acl_access"
+"""The extended attribute of a file that has its access list, in the format of linux/posix_acl_xattr.h."""
+_HEADER = struct.pack("<I", 2)
+_ENTRY = struct.Struct("<HHI")
+_NO_ID = 0xFFFFFFFF
+_EXECUTE = 1
+_WRITE = 2
 _SO_PEERGROUPS = 59
 """From Linux 4.13, see unix(7). Python has no name for it."""
 _MAX_OPTION_SIZE = 1024
 """bytes that Python reads of a socket option. That is enough for 256 groups."""
+
+
+class _Tag(IntEnum):
+    OWNER = 0x01
+    GROUP = 0x04
+    NAMED_GROUP = 0x08
+    """A group that does not own the file."""
+    MASK = 0x10
+    OTHERS = 0x20
+
+
+class _Entry(NamedTuple):
+    """One entry of an access list."""
+
+    tag: int
+    rights: int
+    id: int = _NO_ID
 
 
 def find_group(name: str) -> int:
@@ -75,41 +97,47 @@ def open_to_group(folder: Path, group: int) -> None:
     if status.st_uid not in (0, os.geteuid()):
         hint = f"chown {os.geteuid()} {quoted}"
         raise LocalError("folder-exposed", f"the folder {folder} belongs to user {status.st_uid}", hint)
-    if mode & 0o077 & ~_FOLDER or (mode & 0o070 and status.st_gid not in (group, os.getegid())):
+    if mode & 0o077 & ~_FOLDER_MODE or (mode & 0o070 and status.st_gid not in (group, os.getegid())):
         message = f"the folder {folder} is accessible to other users (mode {mode:04o}, group {status.st_gid})"
         raise LocalError("folder-exposed", message, f"chmod 700 {quoted}")
-    _set_group(folder, group, _FOLDER)
+    _set_group(folder, group, _FOLDER_MODE)
 
 
 def close_to_groups(folder: Path) -> None:
     """Take back what an earlier daemon has given to groups. Does nothing to a folder that is open in another way."""
     with suppress(OSError):
         status = folder.stat()
-        if status.st_uid == os.geteuid() and stat.S_IMODE(status.st_mode) == _FOLDER:
+        if status.st_uid == os.geteuid() and stat.S_IMODE(status.st_mode) == _FOLDER_MODE:
             folder.chmod(0o700)
 
 
-def allow_viewers(folder: Path, control: Path | None, viewers: int) -> bool:
-    """Let a group pass through a folder or, if `control` is given, connect to this socket in it. Returns whether that
-    works: not every file system has access lists."""
-    path, right = (folder, 1) if control is None else (control, 2)
-    with suppress(OSError):
-        mode = path.stat().st_mode
-        try:
-            known = os.getxattr(path, _ACCESS)
-        except OSError:
-            known = _packed([(_OWNER, mode >> 6 & 7, _ANY), (_GROUP, mode >> 3 & 7, _ANY), (_OTHERS, mode & 7, _ANY)])
-        entries = [each for each in _ENTRY.iter_unpack(known[_HEAD:]) if each[0] != _MASK]
-        entries = [each for each in entries if each[::2] != (_NAMED, viewers)] + [(_NAMED, right, viewers)]
-        mask = reduce(or_, (rights for tag, rights, _ in entries if tag in (_GROUP, _NAMED)))
-        os.setxattr(path, _ACCESS, _packed([*entries, (_MASK, mask, _ANY)]))
-        return True
-    return False
+def let_group_enter(folder: Path, group: int) -> bool:
+    """Let a group pass through a folder. Returns whether that works: not every file system has access lists."""
+    return _add_to_access_list(folder, group, _EXECUTE)
+
+
+def let_group_connect(control: Path, group: int) -> None:
+    _add_to_access_list(control, group, _WRITE)
+
+
+def _add_to_access_list(path: Path, group: int, rights: int) -> bool:
+    try:
+        entries = [
+            entry
+            for entry in _read_access_list(path)
+            if entry.tag != _Tag.MASK and (entry.tag, entry.id) != (_Tag.NAMED_GROUP, group)
+        ]
+        entries.append(_Entry(_Tag.NAMED_GROUP, rights, group))
+        mask = reduce(or_, (entry.rights for entry in entries if entry.tag in (_Tag.GROUP, _Tag.NAMED_GROUP)))
+        _write_access_list(path, [*entries, _Entry(_Tag.MASK, mask)])
+    except OSError:
+        return False
+    return True
 
 
 def give_to_group(path: Path, group: int) -> None:
     """Let a group connect to a socket of this process. Raises `LocalError` (`not-in-group`)."""
-    _set_group(path, group, _SOCKET)
+    _set_group(path, group, _SOCKET_MODE)
 
 
 def group_of(path: Path) -> int | None:
@@ -119,7 +147,7 @@ def group_of(path: Path) -> int | None:
     except OSError:
         return None
     # The socket of another user may be open to a group by an access list. Then this is not its owning group.
-    return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == _SOCKET else None
+    return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == _SOCKET_MODE else None
 
 
 def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_unknown: bool = True) -> bool:
@@ -127,8 +155,8 @@ def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_
     another user who is let in. The answer is `if_unknown` if the process has too many groups."""
     try:
         with socket.socket(fileno=os.dup(descriptor)) as connection:
-            _, found, first = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-            if found in (0, os.geteuid() if user is None else user) or first == group:
+            _, uid, gid = struct.unpack("3i", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+            if uid in (0, os.geteuid() if user is None else user) or gid == group:
                 return True
             if group is None:
                 return False
@@ -142,7 +170,7 @@ def is_in_group(descriptor: int, group: int | None, user: int | None = None, if_
 
 def is_open_to_own_group(status: os.stat_result) -> bool:
     """Whether a socket was given to a group of this process, and to nobody else."""
-    return stat.S_IMODE(status.st_mode) == _SOCKET and status.st_gid in {os.getegid(), *os.getgroups()}
+    return stat.S_IMODE(status.st_mode) == _SOCKET_MODE and status.st_gid in {os.getegid(), *os.getgroups()}
 
 
 def _set_group(path: Path, group: int, mode: int) -> None:
@@ -154,7 +182,7 @@ def _set_group(path: Path, group: int, mode: int) -> None:
             # it is root's.
             if os.geteuid():
                 raise
-            os.setxattr(path, _ACCESS, _access_list(group, mode))
+            _write_access_list(path, _access_list(group, mode))
         path.chmod(mode)
     except OSError as error:
         name = grp.getgrgid(group).gr_name
@@ -162,14 +190,28 @@ def _set_group(path: Path, group: int, mode: int) -> None:
         raise LocalError("not-in-group", f"cannot give {path} to the group {name}: {error.strerror}", hint) from error
 
 
-def _access_list(group: int, mode: int) -> bytes:
-    """The access list that lets in a group that does not own the file."""
+def _access_list(group: int, mode: int) -> list[_Entry]:
+    """The access list that gives the group's rights in `mode` to a group that does not own the file."""
     rights = mode >> 3 & 7
-    entries = [(_OWNER, mode >> 6, _ANY), (_GROUP, 0, _ANY), (_NAMED, rights, group), (_MASK, rights, _ANY)]
-    return _packed([*entries, (_OTHERS, 0, _ANY)])
+    return [
+        _Entry(_Tag.OWNER, mode >> 6),
+        _Entry(_Tag.GROUP, 0),
+        _Entry(_Tag.NAMED_GROUP, rights, group),
+        _Entry(_Tag.MASK, rights),
+        _Entry(_Tag.OTHERS, 0),
+    ]
 
 
-def _packed(entries: list[tuple[int, int, int]]) -> bytes:
-    """An access list in the format of linux/posix_acl_xattr.h. Each entry has a tag, the rights, and a group."""
-    order = sorted(entries, key=lambda entry: (entry[0], entry[2]))
-    return struct.pack("<I", 2) + b"".join(_ENTRY.pack(*entry) for entry in order)
+def _read_access_list(path: Path) -> list[_Entry]:
+    """If the file has none, the list that is equivalent to its mode."""
+    try:
+        packed = os.getxattr(path, _ACCESS_LIST)
+    except OSError:
+        mode = path.stat().st_mode
+        return [_Entry(_Tag.OWNER, mode >> 6 & 7), _Entry(_Tag.GROUP, mode >> 3 & 7), _Entry(_Tag.OTHERS, mode & 7)]
+    return [_Entry(*fields) for fields in _ENTRY.iter_unpack(packed[len(_HEADER) :])]
+
+
+def _write_access_list(path: Path, entries: list[_Entry]) -> None:
+    ordered = sorted(entries, key=lambda entry: (entry.tag, entry.id))
+    os.setxattr(path, _ACCESS_LIST, _HEADER + b"".join(_ENTRY.pack(*entry) for entry in ordered))

@@ -1,0 +1,268 @@
+"""The answer of `why`: each step of a packet from this node to a destination, with the reason for it.
+
+Within a mesh, the steps follow the path to a member (`path_reports.py`). Beyond it they follow a route
+(`route_reports.py`).
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
+from typing import Any
+
+from smeg.answers.mesh_view import MeshView, find_memberships
+from smeg.answers.path_reports import PathReport, no_relay_reason, pruned_reason
+from smeg.answers.route_reports import RouteReports, Views
+from smeg.dns_labels import spelt
+from smeg.documents.addresses import host_prefix, overlay_prefix
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.membership.device_names import find_device
+from smeg.model.ipv4 import EVERYTHING, plain
+from smeg.model.load_sharing import DEFAULT, part_of
+from smeg.public_addresses import is_public
+from smeg.routing.advertisement_labels import advertised
+from smeg.routing.path_vector import CandidateRoute
+
+
+class Tracer:
+    def __init__(self, routes: RouteReports, now: float = 0.0) -> None:
+        """`now` is in monotonic seconds."""
+        self._routes = routes
+        self._own = routes.own
+        self._views = routes.views
+        self._wall = routes.wall
+        self._now = now
+
+    def why(self, text: str) -> dict[str, Any]:
+        """For a member, the answer also has the quality of the path and the endpoints that were tried. Raises
+        `LocalError` if the text is no destination."""
+        if (address := _ipv4_address(text)) is not None:
+            return self._why_ipv4(address)
+        to, name = self._destination(text)
+        answer = self._why_ipv6(to, name)
+        for view in self._views.values():
+            key = view.table.once_at(to)
+            if key is not None and key != self._own:
+                paths = PathReport(view, self._own, self._now, self._wall)
+                return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
+        return answer
+
+    def _why_ipv6(self, to: IPv6Address, name: str) -> dict[str, Any]:
+        answer: dict[str, Any] = {"destination": str(to), "name": name, "reached": True, "steps": [], "problem": ""}
+        view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
+        try:
+            if view is not None:
+                answer["steps"] = self._steps_within(view, to)
+            else:
+                answer["steps"] = self._steps_beyond(to)
+            self._check_first_hop(answer["steps"], to)
+        except _Unreached as error:
+            return {**answer, "reached": False, "problem": str(error)}
+        return answer
+
+    def _why_ipv4(self, to: IPv4Address) -> dict[str, Any]:
+        """The steps to a member's IPv4 address, or to a machine in a shared network."""
+        answer: dict[str, Any] = {"destination": str(to), "name": "", "reached": False, "steps": [], "problem": ""}
+        routes = [
+            (network.prefixlen, view.id, network, route.via)
+            for view in self._views.values()
+            for route in (view.routes.ipv4 if view.routes is not None else ())
+            if isinstance(network := plain(route.prefix), IPv4Network) and network.prefixlen and to in network
+            if route.via in view.table
+        ]
+        if not routes:
+            return {**answer, "problem": f"no member shares a network with {to}; see `smeg-cli shares`"}
+        _, mesh, network, via = max(routes)
+        view = self._views[mesh]
+        sharer = view.table[via].address
+        found = self._why_ipv6(sharer, self._name_at(sharer))
+        if found["reached"] and network.prefixlen < to.max_prefixlen:
+            rule = f"{view.display_name(via)} shares {network}"
+            found["steps"].append(_step("", view.display_name(via), str(to), rule))
+        return {**found, "destination": str(to)}
+
+    def _check_first_hop(self, steps: list[dict[str, str]], to: IPv6Address) -> None:
+        """Raise `_Unreached` if the first tunnel on the path does not answer."""
+        for view in self._views.values():
+            owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
+            if owner is None:
+                continue
+            paths = PathReport(view, self._own)
+            path = paths.path(owner)
+            if path.kind == "none":
+                raise _Unreached(paths.reason(owner, path))
+
+    def _destination(self, text: str) -> tuple[IPv6Address, str]:
+        """The address that a text stands for, and the name of its owner if that is known."""
+        with suppress(ValueError):
+            to = IPv6Address(text)
+            return to, self._name_at(to)
+        views, name = self._split_zone(text)
+        if (static_client := self._resolve_static_client(views, name)) is not None:
+            return static_client
+        # If the node is in several meshes, the paths are equally short, so take the first mesh by name.
+        view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
+        return view.table[key].address, f"{view.display_name(key)} in {view.name}"
+
+    def _split_zone(self, text: str) -> tuple[Views, str]:
+        """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
+        web.home.smeg, names its mesh."""
+        labels = text.rstrip(".").split(".")
+        for end, mesh in enumerate(map(spelt, labels[1:-1]), 1):
+            found = {view.id: view for view in self._views.values() if mesh in (view.name, view.id)}
+            if found:
+                return found, ".".join(labels[:end])
+        return self._views, text
+
+    def _resolve_static_client(self, views: Views, text: str) -> tuple[IPv6Address, str] | None:
+        """The address of a static client, in the first mesh that has one of this name. Raises `LocalError`."""
+        for view in sorted(views.values(), key=lambda view: view.name):
+            clients = view.static_clients(self._wall)
+            address = find_device(clients, view.table, text)
+            if address is not None:
+                peer, client = clients[address]
+                return address, f"{client.name} of {view.display_name(peer)} in {view.name}"
+        return None
+
+    def _name_at(self, to: IPv6Address) -> str:
+        for view in self._views.values():
+            key = view.table.once_at(to)
+            if key is not None:
+                return f"{view.display_name(key)} in {view.name}"
+        return ""
+
+    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+        """The steps to an address inside one of this node's meshes."""
+        key = view.table.once_at(to)
+        if key is None:
+            return self._steps_to_static_client(view, to)
+        if key == self._own:
+            return []
+        if key in view.pruned:
+            raise _Unreached(pruned_reason(view, key))
+        return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
+
+    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[dict[str, str]]:
+        """The steps to a static client, through the peer that serves it."""
+        prefix = host_prefix(to)
+        peers = view.plan.peers.values() if view.plan is not None else ()
+        if any([each for each in peer.allowed_ips if not each.subnet_of(EVERYTHING)] == [prefix] for peer in peers):
+            return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
+        via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
+        if via is None:
+            raise _Unreached(f"nobody in {view.name} has the address {to}")
+        name = view.display_name(via)
+        if via in view.pruned:
+            raise _Unreached(f"the device with this address connects to {name}, which does not answer")
+        steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
+        return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
+
+    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[dict[str, str]]:
+        """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
+        if key not in view.table:
+            # The routes are reported a moment after the members.
+            raise _Unreached(f"the route leads to {view.display_name(key)}, which is no longer a member")
+        owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
+        first = PathReport(view, self._own).next_hop(owner) if owner is not None else None
+        if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
+            raise _Unreached(no_relay_reason(view))
+        if first is None or first == key:
+            return [_step(view.name, "here", view.display_name(key), rule)]
+        reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
+        steps = [_step(view.name, "here", view.display_name(first), reason)]
+        at = first
+        member = view.table[key]
+        relays = view.relays.of(member) if member.role is Role.CLIENT else None
+        if relays is not None and not relays.carries_packets_of(first):
+            reason = f"{view.display_name(key)} is a client, and {view.display_name(relays.relay)} is its relay"
+            steps.append(_step(view.name, view.display_name(at), view.display_name(relays.relay), reason))
+            at = relays.relay
+        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), rule)]
+
+    def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
+        """The member whose tunnel gets the packets for an address. None while there is no interface."""
+        if view.plan is None:
+            return None
+        allowed = ((prefix.prefixlen, key) for key, peer in view.plan.peers.items() for prefix in peer.allowed_ips
+                   if to in prefix)  # fmt: skip
+        longest = max(allowed, default=None)
+        if longest is None:
+            return None
+        return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
+
+    def _steps_beyond(self, to: IPv6Address) -> list[dict[str, str]]:
+        """The steps to an address in another mesh, or behind a member."""
+        routes = [
+            (route.prefix.prefixlen, view.id, route)
+            for view in self._views.values()
+            for route in view.chosen_routes
+            if to in route.prefix
+        ]
+        if not routes:
+            raise _Unreached(self._why_no_route(to))
+        _, mesh, route = max(routes, key=lambda found: (found[0], found[1]))
+        view = self._views[mesh]
+        candidate, candidates = self._candidate_of(view, route, to)
+        if candidate is None:
+            rule = f"{route.prefix} is reached through {view.display_name(route.via)}"
+            return self._steps_to_member(view, to, route.via, rule)
+        _, rule = self._routes.state_and_rule(candidate, candidates, is_used=True)
+        rule = f"{route.prefix} is the most specific route to {to}: {rule}"
+        steps = self._steps_to_member(view, to, route.via, rule)
+        *before, last = candidate.route.hops
+        at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
+        for hop in reversed(before):
+            following = self._routes.bridge_name(view, hop)
+            steps.append(_step(mesh_name, at, following, f"{at} advertises this route, signed"))
+            at, mesh_name = following, self._routes.mesh_name(hop)
+        origin = candidate.route.hops[0]
+        if origin.mesh:
+            steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
+        else:
+            steps.append(_step("", at, str(to), f"the destination is behind {at}"))
+        return steps
+
+    def _candidate_of(
+        self, view: MeshView, route: Route, to: IPv6Address
+    ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
+        """The advertised route that a chosen one follows, and all advertised routes to the same prefix."""
+        for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
+            if prefix == DEFAULT or route.prefix.subnet_of(prefix):
+                candidates = self._routes.ranked(prefix)
+                same_next_hop = [
+                    candidate for candidate in candidates if candidate.mesh == view.id and candidate.via == route.via
+                ]
+                for candidate in sorted(same_next_hop, key=lambda candidate: len(candidate.route.hops)):
+                    if candidate.is_exit or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
+                        return candidate, candidates
+        return None, []
+
+    def _why_no_route(self, to: IPv6Address) -> str:
+        table = self._routes.forecast.table.path_vector
+        containing = [prefix for prefix in table.prefixes() if to in prefix]
+        if containing:
+            return f"{containing[-1]} is advertised, but there is no usable route to it now"
+        if is_public(to) and self._knows_an_exit():
+            return f"nobody advertises {to}, and this node does not use an exit; run `smeg-cli exit use` to use one"
+        return f"no member of this node's meshes advertises a prefix that contains {to}"
+
+    def _knows_an_exit(self) -> bool:
+        annexes = (annex for view in self._views.values() for annex in view.member_annexes.values())
+        return any(DEFAULT in advertised(annex) for annex in annexes)
+
+
+def _ipv4_address(text: str) -> IPv4Address | None:
+    try:
+        return IPv4Address(text)
+    except ValueError:
+        return None
+
+
+class _Unreached(Exception):
+    """Raised with the reason why a packet does not arrive, in words."""
+
+
+def _step(mesh: str, at: str, to: str, rule: str) -> dict[str, str]:
+    return {"mesh": mesh, "from": at, "to": to, "rule": rule}
