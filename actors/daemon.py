@@ -68,7 +68,16 @@ KEYS_OF: Mapping[ActorKind, tuple[str, ...]] = {
     ActorKind.DNS: ("dnsAddress", "dnsPort", "dnsResolved", "dnsZone"),
     ActorKind.METRICS: ("metricsListen",),
     ActorKind.HOSTS: ("hostsFile", "dnsZone"),
-    ActorKind.EXIT: ("acceptDefaults", "advertiseDefaults", "advertise", MESHES, EXIT, SHARED),
+    ActorKind.EXIT: (
+        "acceptDefaults",
+        "advertiseDefaults",
+        "advertise",
+        "forwarding",
+        "packetFilter",
+        MESHES,
+        EXIT,
+        SHARED,
+    ),
 }
 """The configuration keys on which these actors depend. An actor is replaced when one of its keys changes."""
 LEFT_BY_SIGNAL = {

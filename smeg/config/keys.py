@@ -133,7 +133,7 @@ class FileConfig:
     control_group: Annotated[str, Key(
         ValueType("the name of a group", group),
         "Members of this group can use the control socket, and so control the node's meshes.",
-        default="`smeg-api` for root, if it exists")] = ""
+        default="`smeg-api` for root, if it exists", restart=True)] = ""
     role: Annotated[Literal["auto", "peer", "client"], Key(
         _choice("auto", "peer", "client"),
         "A peer accepts connections and relays for clients; a client only makes connections. With auto the other "

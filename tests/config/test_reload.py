@@ -17,6 +17,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from actors.address import ActorKind
+from actors.daemon import ConfigUpdater
+from actors.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
@@ -58,12 +61,21 @@ def test_settings_for_one_mesh_apply_at_once() -> None:
     assert compare(BASE, read).at_once == ("meshes",)
 
 
+def test_a_new_group_for_the_control_socket_is_not_reported_as_applied() -> None:
+    assert compare(BASE, replace(BASE, control_group="staff")).restart == ("controlGroup",)
+
+
+@pytest.mark.parametrize("line", ["packetFilter: leave", "forwarding: none", "acceptDefaults: true"])
+def test_the_exit_actor_is_replaced_if_one_of_its_keys_changes(line: str) -> None:
+    updater = ConfigUpdater(lambda: parse(line, "node.yaml", BASE), BASE, ThreadedRuntime())
+    assert updater.reload().replaced == (ActorKind.EXIT,)
+
+
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:
-    (said,) = re.findall(
-        r"take effect only after a restart(.*?)\n\n", (DOCS / "configuration.md").read_text(), re.DOTALL
+    (listed,) = re.findall(
+        r"only after a restart of the daemon: (.*?)\. ", (DOCS / "configuration.md").read_text(), re.DOTALL
     )
-    assert set(re.findall(r"`([a-z]\w+)`", said)) - {"restartGrace"} == NEEDS_RESTART - {"restartGrace"}
-    assert "restartGrace" in said
+    assert set(re.findall(r"`(\w+)`", listed)) == NEEDS_RESTART
 
 
 # Routes.
@@ -81,7 +93,7 @@ POLICIES = [
 ]
 
 
-def said(policies: list[RoutePolicy]) -> tuple[object, ...]:
+def final_routes(policies: list[RoutePolicy]) -> tuple[object, ...]:
     """Give a node in two meshes these policies one after another. Returns what it advertises in the end, and the routes
     that it and another node have then."""
     world = Meshes("a", "b")
@@ -107,10 +119,11 @@ def said(policies: list[RoutePolicy]) -> tuple[object, ...]:
     return advertisements, [daemon.vias(mesh, own) for daemon in daemons for mesh in meshes for own in (False, True)]
 
 
-@pytest.mark.parametrize("now", range(len(POLICIES)))
-@pytest.mark.parametrize("before", range(len(POLICIES)))
-def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(before: int, now: int) -> None:
-    assert said([POLICIES[before], POLICIES[now]]) == said([POLICIES[now]])
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_reloaded_policy_gives_the_same_routes_as_after_a_start(policy: RoutePolicy) -> None:
+    after_start = final_routes([policy])
+    for before in POLICIES:
+        assert final_routes([before, policy]) == after_start, before
 
 
 # Whole daemons.
