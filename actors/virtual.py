@@ -31,8 +31,6 @@ MAX_EVENTS_AT_ONCE = 1_000_000
 """events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
 once."""
 
-_TICK = Tick()
-
 
 class VirtualInbox:
     """The messages and the timer of one actor. See `address.Address`."""
@@ -63,6 +61,7 @@ class VirtualInbox:
         self._timer: float | None = None
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
+        """Whether this inbox is in the runtime's list of those that have messages."""
         self._waiting: deque[Message] = deque()
 
     @property
@@ -72,14 +71,13 @@ class VirtualInbox:
     def tell(self, message: Message) -> None:
         if not self.alive:
             return
-        waiting = self._waiting
-        count = len(waiting)
+        count = len(self._waiting)
+        if count >= INBOX_BOUND and not isinstance(message, URGENT):
+            self.dropped += 1
+            return
         if count >= self.peak:
-            if count >= INBOX_BOUND and not isinstance(message, URGENT):
-                self.dropped += 1
-                return
             self.peak = count + 1
-        waiting.append(message)
+        self._waiting.append(message)
         if not self._scheduled and not self._host.stopped:
             self._scheduled = True
             self._host.runtime._ready.append(self)
@@ -108,7 +106,7 @@ class VirtualInbox:
             self._set_timer(deadline)
             return
         self._deadline = None
-        self.tell(_TICK)
+        self.tell(Tick())
 
     def reset_timer(self) -> None:
         """The host's clock runs at another rate now, so set the timer again."""
@@ -146,6 +144,7 @@ class VirtualHost:
         self._inboxes: list[VirtualInbox] = []
         self._entropy: Random | None = None
         self._generators = 0
+        """The number of random generators made so far. It gives each a seed of its own."""
 
     def now(self) -> float:
         return (self.runtime.time - self.offset) * self.rate
@@ -207,10 +206,9 @@ class VirtualHost:
         """Pause all actors, like SIGSTOP. Their messages wait, and so does at most one tick for each. No actor may call
         this."""
         self.stopped = True
-        ready = self.runtime._ready
-        for inbox in ready:
-            inbox._scheduled = inbox._host is not self
-        ready[:] = [inbox for inbox in ready if inbox._scheduled]
+        for inbox in self._inboxes:
+            inbox._scheduled = False
+        self.runtime._ready[:] = [inbox for inbox in self.runtime._ready if inbox._host is not self]
 
     def resume(self) -> None:
         """Continue, like SIGCONT."""
@@ -298,6 +296,7 @@ class VirtualRuntime:
             call(argument)
 
     def _drain(self) -> None:
+        """Deliver all waiting messages. Chance decides which actor is next."""
         ready, random = self._ready, self._random
         while ready:
             count = len(ready)

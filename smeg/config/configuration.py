@@ -45,7 +45,7 @@ class Config(FileConfig):
 
     @property
     def is_client(self) -> bool:
-        """Whether this node is a client in any case, whatever other members find out about it."""
+        """Whether this node is a client in any case, even if other members could connect to it."""
         return self.metered or self.role == "client"
 
     @property
@@ -71,11 +71,11 @@ class Config(FileConfig):
         is_exit = self.advertise_defaults if self.exit.offer is None else self.exit.offer
         behind = {*self.advertise, *self.shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
-        bits = self.shards.bit_length() - 1
+        shard_bits = self.shards.bit_length() - 1
         return RoutePolicy(
             frozenset(behind),
             self.weight,
-            bits,
+            shard_bits,
             bool(self.exit_probe),
             _mesh_policy(self),
             meshes,
@@ -96,7 +96,8 @@ def _hooks(config: Config) -> Hooks:
 
 
 def _mesh_policy(config: Config) -> MeshPolicy:
-    imports, exports = PrefixFilter(config.import_routes), PrefixFilter(config.export_routes)
+    imports = PrefixFilter(config.import_routes)
+    exports = PrefixFilter(config.export_routes)
     uses_exit = config.accept_defaults if config.exit.use is None else config.exit.use
     return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, config.exit.node if config.exit.use else "")
 

@@ -67,7 +67,7 @@ class TranslatedKey:
 class Translation:
     keys: tuple[TranslatedKey, ...]
     text: str
-    """The new file. Lines that only repeat a default of the node could be left out."""
+    """The new file."""
 
 
 def is_predecessor_file(text: str) -> bool:
@@ -98,7 +98,7 @@ def translate(text: str) -> Translation:
 
 
 def _translate_key(name: str, node: Node) -> tuple[str, str]:
-    """`now` and `why` of a `TranslatedKey`."""
+    """Returns the line for the new file, and the explanation. Either may be empty."""
     if name == "stubWg" and _is(node, "true"):
         return "backend: dry-run", ""
     if name == "stubWg":
@@ -143,10 +143,10 @@ def _shown(node: Node) -> str:
 def _root(text: str) -> MappingNode | None:
     mistakes: list[str] = []
 
-    def wrong(line: int, what: str, expected: str) -> None:
+    def report(line: int, what: str, expected: str) -> None:
         mistakes.append(f"line {line}: {what}" + (f"; expected {expected}" if expected else ""))
 
-    node = compose(with_usual_blanks(text), MAX_TEXT, wrong)
+    node = compose(with_usual_blanks(text), MAX_TEXT, report)
     if mistakes or (node is not None and not isinstance(node, MappingNode)):
         problem = "; ".join(mistakes) or "the file is not a mapping"
         raise LocalError("bad-configuration", problem, "use YAML with one `key: value` per line")

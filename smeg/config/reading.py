@@ -14,10 +14,10 @@ from smeg.config.values import label
 from smeg.config.yaml_nodes import is_empty, line_of, plain
 from smeg.config.yaml_reader import YamlReader, read_as_meant
 
-_SUGGESTIONS = 50
+_MAX_SUGGESTIONS = 50
 """unknown keys that get a "did you mean", because the search for a similar key is slow."""
-_SYNTAX = 'YAML; a value that contains [ ] * & # or ends in : needs "quotes"'
-_MESHES = "a mapping: a mesh's name or id, then its own keys"
+_EXPECTED_SYNTAX = 'YAML; a value that contains [ ] * & # or ends in : needs "quotes"'
+_EXPECTED_MESHES = "a mapping: a mesh's name or id, then its own keys"
 
 
 class _AllowedKeys:
@@ -45,35 +45,35 @@ class ParsedFile(YamlReader):
         """The line of each key."""
         self.mesh_lines: dict[str, int] = {}
         """The line of each mesh."""
-        self._suggestions = _SUGGESTIONS
-        root = self._root(MAX_TEXT, _SYNTAX)
+        self._suggestions_left = _MAX_SUGGESTIONS
+        root = self._root(MAX_TEXT, _EXPECTED_SYNTAX)
         if root is not None:
             self.lines = self._read_mapping(root, "", _ALL, self.values)
 
     def _read_mapping(
-        self, node: MappingNode, prefix: str, table: _AllowedKeys, values: dict[str, Any]
+        self, node: MappingNode, prefix: str, allowed: _AllowedKeys, values: dict[str, Any]
     ) -> dict[str, int]:
         """Read the keys of a mapping. In reports, `prefix` stands before their names. Returns their lines."""
         entries = self._entries(node, prefix.rstrip(".") or "file", "")
         for name, (line, item) in entries.items():
-            key = table.keys.get(name)
+            key = allowed.keys.get(name)
             if key is not None:
                 self._read_key(key, prefix + name, item, values)
-            elif name == MESHES and table is _ALL:
+            elif name == MESHES and allowed is _ALL:
                 self._read_meshes(item)
             else:
-                self._report_unknown(line, name, item, prefix, table)
+                self._report_unknown(line, name, item, prefix, allowed)
         return {name: line for name, (line, _) in entries.items()}
 
     def _read_meshes(self, node: Node) -> None:
         if not isinstance(node, MappingNode):
             if not is_empty(node):
-                self._no_mapping(node, MESHES, _MESHES)
+                self._no_mapping(node, MESHES, _EXPECTED_MESHES)
             return
         if len(node.value) > MAX_MESHES:
             self.add_mistake(line_of(node), MESHES, f"has {len(node.value)} meshes", f"at most {MAX_MESHES}")
             return
-        for written, (line, item) in self._entries(node, MESHES, _MESHES).items():
+        for written, (line, item) in self._entries(node, MESHES, _EXPECTED_MESHES).items():
             path = f"{MESHES}.{plain(written)}"
             try:
                 name = label(written)
@@ -106,28 +106,29 @@ class ParsedFile(YamlReader):
             self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
         values[key.field] = tuple(found)
 
-    def _report_unknown(self, line: int, name: str, value: Node, prefix: str, table: _AllowedKeys) -> None:
+    def _report_unknown(self, line: int, name: str, value: Node, prefix: str, allowed: _AllowedKeys) -> None:
         if name in NO_LONGER_USED:
             self.mistakes.append((line, f"{prefix}{name}: no longer used: {NO_LONGER_USED[name]}"))
             return
-        expected = f"one of {', '.join(table.keys)}" if prefix else "a key that `smeg-cli manual configuration` lists"
-        self._suggestions -= 1
-        if self._suggestions >= 0 and (suggestion := _suggestion(name, value, table)):
+        expected = f"one of {', '.join(allowed.keys)}" if prefix else "a key that `smeg-cli manual configuration` lists"
+        self._suggestions_left -= 1
+        if self._suggestions_left >= 0 and (suggestion := _suggestion(name, value, allowed)):
             expected = f"a key of the configuration (did you mean {suggestion}?)"
         self.add_mistake(line, prefix + plain(name), "is not a key", expected)
 
 
-def _suggestion(name: str, value: Node, table: _AllowedKeys) -> str:
+def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:
     """The key that was probably meant by an unknown one. Empty if it resembles none."""
     bare = re.sub("[-_]", "", name[:64]).lower()
-    other = OF_OTHER_PROGRAMS.get(bare, "")
+    equivalent = OF_OTHER_PROGRAMS.get(bare, "")
+    first_key = re.split("[ ,]", equivalent)[0]
     # `advertise-routes: true` means advertiseRoutes. With a network as its value, it is an option of other programs,
     # which is called advertise here.
     is_boolean = isinstance(value, ScalarNode) and value.value.lower() in ("true", "false")
-    if other.partition(" ")[0].rstrip(",") in table.keys and not (is_boolean and bare in table.normalised):
-        return other
-    near = get_close_matches(bare, table.normalised, 1)
-    return table.normalised[near[0]] if near else ""
+    if first_key in allowed.keys and not (is_boolean and bare in allowed.normalised):
+        return equivalent
+    near = get_close_matches(bare, allowed.normalised, 1)
+    return allowed.normalised[near[0]] if near else ""
 
 
 def read(text: str) -> ParsedFile:

@@ -1,7 +1,7 @@
 """Checks for the values in a configuration file, one for each kind of value.
 
 A check gets the text that the user wrote, or None if there is none. Its error says in words what is wrong. This
-module knows nothing of keys and lines.
+module knows nothing of keys and lines. The error is printed after the name of the key, so it often begins with "is".
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def host_and_port(text: str) -> PublicEndpoint:
             raise ValueError(f"{shown(text)} has brackets, but no IPv6 address in them")
         return PublicEndpoint(str(address(found["v6"])), int(port) if port else None)
     host = found["host"]
-    if re.fullmatch(r"[0-9.]+", host):
+    if _is_address(host):
         host = str(address(host))
     else:
         # A dot at the end marks a complete name. The names here are complete anyway.
@@ -126,6 +126,7 @@ Check = Callable[[str | None], object]
 
 
 def text_line(value: str | None) -> str:
+    """Text that is not empty, and has no characters that would be hard to see."""
     if value is None or not value.strip():
         raise ValueError(_EMPTY)
     if mistake := odd(value):

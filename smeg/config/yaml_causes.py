@@ -1,6 +1,6 @@
 """Explains text that is not valid YAML, or that means something else in YAML than its writer intended.
 
-A parser reports what it expected at the place where it gave up. People want to know which line to change, and how.
+A parser reports what it expected at the position where it gave up. People want to know which line to change, and how.
 """
 
 from __future__ import annotations
@@ -14,17 +14,18 @@ _INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _UNUSUAL_BLANK = re.compile(
     rf"""(?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
-    | (?P<blank>[{_BLANKS}]) | (?P<unseen>[{_INVISIBLE}])""",
+    | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])""",
     re.MULTILINE | re.VERBOSE,
 )
 _LINE = re.compile(
     r"(?P<indent>[ \t]*)(?:-[ ]+)?(?:(?P<key>[^\s:=#'\"\[{][^:=#]*?):(?:[ ]+|$))?(?P<value>.*?)(?:[ ]+#.*)?"
 )
+"""A line of YAML as people read it: an optional key, a value, and a comment."""
 _RESERVED = "!&*%@`|>,]}"
-_FLOW = re.compile(r"\[[^\[\]]*\]|\{[^{}]*\}")
-_IN_LIST = re.compile(r"\[(?:.*,)? *[!&*%@`]")
+_BRACKETED = re.compile(r"\[[^\[\]]*\]|\{[^{}]*\}")
+_RESERVED_IN_LIST = re.compile(r"\[(?:.*,)? *[!&*%@`]")
 _QUOTED = re.compile(r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'")
-_BARE = re.compile(r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)")
+_WRONG_SEPARATOR = re.compile(r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)")
 Cause = tuple[str, str]
 """The mistake, and what to write instead."""
 
@@ -62,22 +63,19 @@ def _cause(line: str) -> Cause | None:
         return "the line begins with a tab", "spaces: YAML does not allow tabs there"
     key, value = found["key"], found["value"]
     if key is None:
-        return _no_key(value) if not line.lstrip().startswith("- ") else _unquoted("", value)
-    return _unquoted(f"{key}: ", value)
+        return _separator_mistake(value) if not line.lstrip().startswith("- ") else _quoting_mistake("", value)
+    return _quoting_mistake(f"{key}: ", value)
 
 
-def _unquoted(before: str, value: str) -> Cause | None:
+def _quoting_mistake(before: str, value: str) -> Cause | None:
     """Explain a value that needs quotes, or has them in the wrong places."""
     if _QUOTED.match(value):
-        unquoted = _QUOTED.sub("", value, count=1)
-        return (
-            (f"{value[:60]} goes on after its closing quote", "one pair of quotes around the whole value")
-            if unquoted
-            else None
-        )
+        if not _QUOTED.sub("", value, count=1):
+            return None
+        return f"{value[:60]} goes on after its closing quote", "one pair of quotes around the whole value"
     if value[:1] in ('"', "'"):
         return f"{value[:60]} has no closing quote", "the same quote at the end"
-    if _IN_LIST.match(value):
+    if _RESERVED_IN_LIST.match(value):
         return (
             f"{value[:60]} contains a character with a special meaning in YAML",
             "quotes around each value in the list",
@@ -89,17 +87,17 @@ def _unquoted(before: str, value: str) -> Cause | None:
 
 _NEEDS_QUOTES: Sequence[tuple[str, Callable[[str], object]]] = (
     ("begins with a character that has a special meaning in YAML", lambda value: value[:1] and value[0] in _RESERVED),
-    ("goes on after its closing bracket", lambda value: _FLOW.match(value) and not _FLOW.fullmatch(value)),
+    ("goes on after its closing bracket", lambda value: _BRACKETED.match(value) and not _BRACKETED.fullmatch(value)),
     ("contains a colon and a space, which make a key in YAML", lambda value: value[:1] not in "[{" and ": " in value),
     ("ends in a colon, which makes a key in YAML", lambda value: value.endswith(":")),
 )
 
 
-def _no_key(value: str) -> Cause | None:
+def _separator_mistake(value: str) -> Cause | None:
     """Explain a line that should be `key: value`."""
     if value.startswith("```"):
         return "``` is not YAML", "only the lines between the ones with ```"
-    found = _BARE.fullmatch(value)
+    found = _WRONG_SEPARATOR.fullmatch(value)
     if found is None:
         return None
     signs = {":": "has no space after its colon", "=": "has = instead of a colon", "\uff1a": "has a wide colon"}

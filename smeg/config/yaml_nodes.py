@@ -27,7 +27,6 @@ class _Loader(yaml.SafeLoader):
     comments."""
 
     def check_printable(self, data: str) -> None:
-        # A separate pattern would take longer to compile than all others of the daemon.
         super().check_printable(UNDECODED.sub("?", data))
 
 
@@ -62,7 +61,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
 
 
 def _too_deep(text: str) -> int | None:
-    """Where more than `_MAX_DEPTH` brackets are open. None if that is nowhere."""
+    """The first index at which more than `_MAX_DEPTH` brackets are open, if there is one."""
     depth = 0
     for bracket in re.finditer(r"[\[\]{}]", text):
         depth = max(0, depth + (1 if bracket[0] in "[{" else -1))

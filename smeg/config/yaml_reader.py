@@ -23,12 +23,12 @@ class YamlReader:
     def __init__(self, text: str) -> None:
         self.mistakes: list[tuple[int, str]] = []
         self._text = text
-        self._last = last_line(text)
+        self._last_line = last_line(text)
 
     def add_mistake(self, line: int, path: str, mistake: str, expected: str) -> None:
         """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
-        self.mistakes.append((min(line, self._last), f"{path}: {mistake}; {instead}"))
+        self.mistakes.append((min(line, self._last_line), f"{path}: {mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
         """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the

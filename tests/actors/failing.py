@@ -51,18 +51,18 @@ def devices_of(host: Host) -> Devices:
 
 def two_meshes(hosts: int) -> World:
     """All hosts are in one mesh. The first two are also in a second mesh."""
-    made = World(1, hosts, heartbeat_interval=HB, repair_interval=2.0)
-    made.runtime.tracing = False
-    for host in made.hosts:
+    world = World(1, hosts, heartbeat_interval=HB, repair_interval=2.0)
+    world.runtime.tracing = False
+    for host in world.hosts:
         give_devices(host)
-    made.start()
-    made.form("one")
-    first, second, *_ = made.hosts
+    world.start()
+    world.form("one")
+    first, second, *_ = world.hosts
     first.ask("new-mesh", name="two")
     second.ask("join-mesh", token=first.ask("invite", mesh="two")["token"])
-    made.run(5.0)
-    made.runtime.tolerant = True
-    return made
+    world.run(5.0)
+    world.runtime.tolerant = True
+    return world
 
 
 def actors(host: Host) -> dict[str, Actor]:
@@ -89,7 +89,7 @@ def fail(*broken: Actor) -> None:
         actor.address.tell(m.Resolved())
 
 
-def whole(host: Host, mesh: str) -> bool:
+def is_working(host: Host, mesh: str) -> bool:
     """Whether all actors of the mesh are running and the mesh is active."""
     views = [row for row in host.dashboard.list_meshes()["meshes"] if row["name"] == mesh]
     if [view["state"] for view in views] != ["active"]:

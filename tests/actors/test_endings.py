@@ -24,9 +24,9 @@ from tests.actors.failing import (
     fail,
     freeze,
     give_devices,
+    is_working,
     raising,
     two_meshes,
-    whole,
 )
 
 
@@ -99,14 +99,14 @@ def test_the_order_of_ending_is_the_stated_one_and_no_device_stays() -> None:
 
 def test_a_receiver_is_stopped_after_its_senders() -> None:
     order = [role for roles, _ in STAGES for role in roles]
-    assert order[0] is ActorKind.CONTROL, "nobody asks for anything any more"
+    assert order[0] is ActorKind.CONTROL, "no more commands arrive"
     assert (
         order.index(ActorKind.MESH)
         < order.index(ActorKind.MEMBERSHIP)
         < order.index(ActorKind.DEVICE)
         < order.index(ActorKind.GOSSIP)
     )
-    assert order[-1] is ActorKind.STORE, "what the others still say is written"
+    assert order[-1] is ActorKind.STORE, "the last messages of the others are saved"
     assert sorted(order) == sorted(role for role in ActorKind if role is not ActorKind.NODE)
 
 
@@ -120,7 +120,7 @@ def test_a_daemon_that_was_ended_comes_back_as_the_same_member() -> None:
     host.shut_down()
     assert made.run(5.0, lambda: bool(host.ended))
     host.start()
-    assert made.run(5.0, lambda: whole(host, "one") and len(host.members("one")) == 3)
+    assert made.run(5.0, lambda: is_working(host, "one") and len(host.members("one")) == 3)
     assert host.dashboard.list_meshes()["meshes"][0]["address"] == address
 
 
@@ -177,8 +177,8 @@ def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: Wo
     host = world.hosts[1]
     for _ in range(3):
         fail(actor_of(host, ActorKind.DEVICE, "one"))
-        assert world.run(1.0, lambda: not whole(host, "one"))
-        assert world.run(9.0, lambda: whole(host, "one"))
+        assert world.run(1.0, lambda: not is_working(host, "one"))
+        assert world.run(9.0, lambda: is_working(host, "one"))
     fail(actor_of(host, ActorKind.DEVICE, "one"))
     world.run(seconds)
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
@@ -189,57 +189,36 @@ def test_an_end_while_a_mesh_is_being_restarted_removes_its_device_too(world: Wo
     assert actors(host) == {}
 
 
-def test_an_end_in_the_first_moment_leaves_nothing_running() -> None:
-    for deliveries in range(0, 60, 3):
-        made = World(1, 1)
-        host = made.hosts[0]
-        devices = give_devices(host)
-        host.start()
-        seen = made.runtime.delivered
-
-        def far(seen: int = seen, deliveries: int = deliveries, made: World = made) -> bool:
-            return made.runtime.delivered >= seen + deliveries
-
-        step(made, far)
-        host.shut_down()
-        assert made.run(30.0, lambda host=host: bool(host.ended))  # type: ignore[misc]
-        made.run(30.0)
-        assert actors(host) == {}
-        assert devices.existing == []
-
-
-def step(world: World, until: Callable[[], bool]) -> None:
-    """Deliver one message after another, until the condition holds or no message is waiting."""
+def deliver(world: World, messages: int) -> None:
+    """Deliver this many messages, or all that are waiting."""
     ready = world.runtime._ready
-    while ready and not until():
+    for _ in range(messages):
+        if not ready:
+            return
         inbox = ready[0]
         inbox.step()
-        world.runtime.delivered += 1
         if not inbox.waiting:
             inbox._scheduled = False
             ready.remove(inbox)
 
 
-def test_an_end_at_any_moment_of_a_restart_with_a_mesh_leaves_no_device() -> None:
-    for deliveries in range(0, 100, 4):
-        made = World(1, 1)
-        host = made.hosts[0]
-        devices = give_devices(host)
-        host.start()
-        made.run(0.5)
-        host.ask("new-mesh", name="demo")
-        made.run(2.0)
+@pytest.mark.parametrize("meshes", [(), ("demo",)])
+def test_an_end_at_any_moment_of_the_start_leaves_nothing(meshes: tuple[str, ...]) -> None:
+    world = World(1, 1)
+    world.runtime.tracing = False
+    (host,) = world.hosts
+    devices = give_devices(host)
+    world.start()
+    for name in meshes:
+        host.ask("new-mesh", name=name)
+    for messages in range(0, 100, 2):
         host.shut_down()
-        assert made.run(5.0, lambda host=host: bool(host.ended))  # type: ignore[misc]
-        host.ended.clear()
-        host.start()
-        end = made.runtime.delivered + deliveries
-        step(made, lambda made=made, end=end: made.runtime.delivered >= end)  # type: ignore[misc]
-        host.shut_down()
-        assert made.run(30.0, lambda host=host: bool(host.ended))  # type: ignore[misc]
-        made.run(30.0)
+        world.run(30.0)
+        assert host.ended == [None]
         assert actors(host) == {}
         assert devices.existing == []
+        host.start()
+        deliver(world, messages)
 
 
 class Unreachable(Console):

@@ -36,17 +36,17 @@ def fail() -> Exception:
 def test_an_event_is_one_line_of_text(capsys: pytest.CaptureFixture[str]) -> None:
     configure_logs("info", "text")
     log("warning", "alarm", {"mesh": "paris", "problem": "two words", "evil": "a\nb\x1b[2J=", "count": 3, "none": ""})
-    said = capsys.readouterr().err
+    logged = capsys.readouterr().err
     fields = r"count=3 evil='a\nb\x1b[2J=' mesh=paris none='' problem='two words'"
-    assert re.fullmatch(rf"{TIME} \[warning  \] alarm +{re.escape(fields)}\n", said)
+    assert re.fullmatch(rf"{TIME} \[warning  \] alarm +{re.escape(fields)}\n", logged)
 
 
 def test_an_event_is_one_object_of_json(capsys: pytest.CaptureFixture[str]) -> None:
     configure_logs("info", "json")
     log("error", "actor failed", {"actor": "x", "code": 2**70, "path": object, "text": "a\nb\ud800"}, fail())
-    said = capsys.readouterr().err
-    assert said.count("\n") == 1
-    line = json.loads(said)
+    logged = capsys.readouterr().err
+    assert logged.count("\n") == 1
+    line = json.loads(logged)
     assert re.fullmatch(TIME, line.pop("timestamp"))
     assert line.pop("exception").endswith("ValueError: it broke")
     about = {"actor": "x", "code": 2**70, "path": repr(object), "text": "a\nb\ud800"}
@@ -107,9 +107,9 @@ def test_a_secret_that_somebody_logs_by_mistake_is_not_written(
         raise RuntimeError(f"it holds {value!r}, {KEY!r} and {TOKEN}") from ValueError(value)
     except RuntimeError as error:
         log("error", "actor failed", {"value": value, "text": f"{value}" if isinstance(value, str) else ""}, error)
-    said = capsys.readouterr().err
-    assert "actor failed" in said
-    assert TOKEN[6:] not in said
-    assert TOKEN[8:24] not in said
+    logged = capsys.readouterr().err
+    assert "actor failed" in logged
+    assert TOKEN[6:] not in logged
+    assert TOKEN[8:24] not in logged
     spelt = (repr(KEY)[2:-1], KEY.hex(), b64encode(KEY).decode(), KEY.decode("latin-1"), str(list(KEY))[1:-1])
-    assert not [each for each in spelt if each in said or json.dumps(each)[1:-1] in said]
+    assert not [each for each in spelt if each in logged or json.dumps(each)[1:-1] in logged]

@@ -12,6 +12,7 @@ from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
+from smeg.backoff import FORGIVEN_AFTER
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 from tests.actors.failing import (
@@ -22,16 +23,16 @@ from tests.actors.failing import (
     fail,
     freeze,
     give_devices,
+    is_working,
     raising,
     row_of,
     two_meshes,
-    whole,
 )
 
 
 @pytest.fixture
 def world() -> World:
-    return two_meshes(hosts=4)
+    return two_meshes(hosts=3)
 
 
 def peers_of_device(host: Host, mesh: str) -> int:
@@ -51,7 +52,7 @@ def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is
     world.run(0.2)
     assert "actor-down" in codes(host), "it shows in `status` while it is down"
     assert row_of(host, role, "one")["state"] == "restarting"
-    assert world.run(10.0, lambda: whole(host, "one"))
+    assert world.run(10.0, lambda: is_working(host, "one"))
     world.run(0.1)
     after = actors(host)
     replaced = {name for name in after if after[name] is not before.get(name)}
@@ -61,8 +62,8 @@ def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is
     assert (row["state"], row["restarts"]) == ("running", 1)
     assert "somebody broke this actor" in row["last_error"]
     # The mesh works again: it has its members, its interface and its heartbeats, and news travels in both directions.
-    assert len(host.members("one")) == 4
-    assert peers_of_device(host, "one") == 3
+    assert len(host.members("one")) == 3
+    assert peers_of_device(host, "one") == 2
     assert world.run(10.0, lambda: host.dashboard.find("one").epoch > epoch + 3)
     assert set(host.members("one").values()) == {"alive"}
     assert all(set(other.members("one").values()) == {"alive"} for other in world.hosts)
@@ -70,18 +71,18 @@ def test_an_actor_that_fails_is_started_again_with_its_mesh_and_no_other_mesh_is
     newcomer.start()
     world.run(0.5)
     newcomer.ask("join-mesh", token=world.hosts[0].ask("invite", mesh="one")["token"])
-    assert world.run(3.0, lambda: len(host.members("one")) == 5)
-    assert world.run(3.0, lambda: peers_of_device(host, "one") == 4)
+    assert world.run(3.0, lambda: len(host.members("one")) == 4)
+    assert world.run(3.0, lambda: peers_of_device(host, "one") == 3)
 
 
 def test_the_mesh_of_the_founder_invites_again_after_a_restart(world: World) -> None:
     host = world.hosts[0]
     fail(actor_of(host, ActorKind.MESH, "one"))
-    assert world.run(10.0, lambda: not whole(host, "one"))
+    assert world.run(10.0, lambda: not is_working(host, "one"))
     with pytest.raises(LocalError) as refused:
         host.ask("invite", mesh="one")
     assert refused.value.problem.code == "mesh-not-ready"
-    assert world.run(10.0, lambda: whole(host, "one"))
+    assert world.run(10.0, lambda: is_working(host, "one"))
     assert host.ask("invite", mesh="one")["token"]
 
 
@@ -90,17 +91,17 @@ def test_each_failure_waits_longer_than_the_one_before(world: World) -> None:
     waits: list[float] = []
     for _ in range(6):
         fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
-        assert world.run(1.0, lambda: not whole(host, "one"))
+        assert world.run(1.0, lambda: not is_working(host, "one"))
         began = world.runtime.time
-        assert world.run(60.0, lambda: whole(host, "one"))
+        assert world.run(60.0, lambda: is_working(host, "one"))
         waits.append(world.runtime.time - began)
     assert waits == sorted(waits)
     assert waits[0] < 1.0
     assert waits[-1] > 8.0
-    world.run(120.0)
+    world.run(FORGIVEN_AFTER)
     fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
-    assert world.run(1.0, lambda: not whole(host, "one"))
-    assert world.run(1.0, lambda: whole(host, "one")), "a long time without a failure is forgiven"
+    assert world.run(1.0, lambda: not is_working(host, "one"))
+    assert world.run(1.0, lambda: is_working(host, "one")), "a long time without a failure is forgiven"
     assert row_of(host, ActorKind.HEARTBEAT, "one")["restarts"] == 7
 
 
@@ -108,12 +109,12 @@ def test_actors_of_one_mesh_that_fail_together_are_started_once(world: World) ->
     host = world.hosts[1]
     fail(*(actor_of(host, role, "one") for role in OF_A_MESH))
     world.run(0.2)
-    assert not whole(host, "one")
-    assert world.run(10.0, lambda: whole(host, "one"))
+    assert not is_working(host, "one")
+    assert world.run(10.0, lambda: is_working(host, "one"))
     for _ in range(40):
         world.run(0.5)
         actors(host)
-    assert whole(host, "one")
+    assert is_working(host, "one")
 
 
 def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_mesh(world: World) -> None:
@@ -121,7 +122,9 @@ def test_an_actor_that_fails_while_its_mesh_is_being_restarted_makes_no_second_m
     stuck = actor_of(host, ActorKind.MEMBERSHIP, "one")
     stuck.supervisor = None
     fail(actor_of(host, ActorKind.HEARTBEAT, "one"))
-    assert world.run(STOP_TIMEOUT + 5.0, lambda: whole(host, "one")), "one that never says it ended is given up"
+    assert world.run(STOP_TIMEOUT + 5.0, lambda: is_working(host, "one")), (
+        "an actor that never reports its end times out"
+    )
     fresh = actors(host)
     world.run(20.0)
     assert actors(host) == fresh
@@ -182,10 +185,10 @@ def test_an_actor_of_the_daemon_is_replaced_alone_and_everything_goes_on(world: 
     world.run(5.0)
     assert set(host.members("one").values()) == {"alive"}
     host.ask("new-mesh", name="three")
-    assert whole(host, "three")
+    assert is_working(host, "three")
 
 
-def test_a_replaced_control_actor_hears_every_snapshot_again(world: World) -> None:
+def test_a_replaced_control_actor_gets_every_snapshot_again(world: World) -> None:
     host = world.hosts[1]
     before = host.dashboard
     fail(actor_of(host, ActorKind.CONTROL))
@@ -209,7 +212,7 @@ def test_a_mesh_is_read_again_although_the_store_failed_meanwhile(world: World) 
         fail(actor_of(host, ActorKind.STORE))
         world.run(0.3)
         assert world.run(20.0, lambda: ActorKind.STORE.value in actors(host))
-    assert world.run(30.0, lambda: whole(host, "one"))
+    assert world.run(30.0, lambda: is_working(host, "one"))
 
 
 def test_a_join_is_finished_although_the_store_failed_in_its_middle(world: World) -> None:
@@ -223,14 +226,14 @@ def test_a_join_is_finished_although_the_store_failed_in_its_middle(world: World
     host.console.tell(m.Request(900, "join-mesh", {"token": token}))
     assert world.run(20.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
-    assert world.run(5.0, lambda: len(host.members("one")) == 5)
+    assert world.run(5.0, lambda: len(host.members("one")) == 4)
 
 
 def test_a_leave_is_finished_although_the_store_failed_in_its_middle(world: World) -> None:
     host = world.hosts[2]
     assert host.console is not None
     host.console.tell(m.Request(900, "leave-mesh", {"mesh": "one"}))
-    assert world.run(5.0, lambda: not whole(host, "one"))
+    assert world.run(5.0, lambda: not is_working(host, "one"))
     fail(actor_of(host, ActorKind.STORE))
     assert world.run(20.0, lambda: 900 in host.replies)
     assert host.replies[900].problem is None
@@ -263,7 +266,7 @@ def test_a_failure_while_joining_fails_the_join_clearly_and_leaves_nothing(world
 
 
 @pytest.mark.parametrize("role", OF_A_MESH)
-def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: World, role: ActorKind) -> None:
+def test_a_failure_while_leaving_neither_stops_the_leave_nor_restarts_the_mesh(world: World, role: ActorKind) -> None:
     host = world.hosts[1]
     mesh = host.dashboard.find("one").id
     broken = actor_of(host, role, "one")
@@ -291,15 +294,15 @@ def test_a_failure_while_leaving_hinders_no_leave_and_revives_no_mesh(world: Wor
 
 
 @pytest.mark.parametrize("command", ["leave-mesh", "invite", "evict"])
-def test_a_request_that_a_failing_mesh_swallowed_is_answered_and_can_be_made_again(world: World, command: str) -> None:
+def test_a_request_that_a_failing_mesh_lost_is_answered_and_can_be_made_again(world: World, command: str) -> None:
     host = world.hosts[0]
-    arguments: dict[str, Any] = {"mesh": "one", "node": "host4"} if command == "evict" else {"mesh": "one"}
+    arguments: dict[str, Any] = {"mesh": "one", "node": "host3"} if command == "evict" else {"mesh": "one"}
     vars(actor_of(host, ActorKind.MESH, "one"))["handle"] = raising
     with pytest.raises(LocalError) as refused:
         host.ask(command, within=5.0, **arguments)
     assert refused.value.problem.code == "interrupted"
-    assert world.run(10.0, lambda: whole(host, "one"))
-    assert len(host.members("one")) == 4
+    assert world.run(10.0, lambda: is_working(host, "one"))
+    assert len(host.members("one")) == 3
     assert host.ask(command, **arguments)
 
 
@@ -349,4 +352,4 @@ def test_a_mesh_for_which_no_configured_port_is_left_takes_any() -> None:
     (host,) = world.hosts
     for name in ("one", "two"):
         host.ask("new-mesh", name=name)
-    assert world.run(1.0, lambda: whole(host, "one") and whole(host, "two"))
+    assert world.run(1.0, lambda: is_working(host, "one") and is_working(host, "two"))

@@ -19,7 +19,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError
 
-PATIENCE = 60.0
+TIMEOUT = 60.0
 """seconds that a test waits at most for something that has to happen."""
 
 
@@ -54,7 +54,7 @@ class Probe(Actor):
 
     def wait(self, condition: Callable[[], bool]) -> bool:
         with self.news:
-            return self.news.wait_for(condition, PATIENCE)
+            return self.news.wait_for(condition, TIMEOUT)
 
     def count(self, kind: type[Message]) -> int:
         return sum(isinstance(message, kind) for message in self.got)
@@ -90,7 +90,7 @@ def _start(pipe: tuple[int, int]) -> Iterator[Start]:
     for probe in probes:
         probe.address.tell(m.Stop())
     for probe in probes:
-        assert probe.closed.wait(PATIENCE)
+        assert probe.closed.wait(TIMEOUT)
 
 
 def watching(probe: Probe, descriptor: int) -> Callable[[Message, float], Iterable[Message]]:
@@ -145,7 +145,7 @@ def test_messages_do_not_keep_a_timer_from_firing(start: Start) -> None:
 
     probe.does = does
     address.tell(m.Resolved())
-    assert end.wait(PATIENCE)
+    assert end.wait(TIMEOUT)
     assert probe.count(m.Resolved) > 10
 
 
@@ -183,7 +183,7 @@ def test_many_messages_and_a_deadline_in_the_past_do_not_pile_up_ticks(start: St
     assert probe.count(m.Tick) <= ticks + 1
 
 
-def test_a_deadline_that_is_taken_back_sends_no_tick(start: Start) -> None:
+def test_a_deadline_that_is_cancelled_sends_no_tick(start: Start) -> None:
     (probe, address), (other, beside) = start(), start()
     probe.deadline = time.monotonic() + 0.05
     address.tell(m.ForgetMesh("first"))
@@ -251,7 +251,7 @@ def test_a_descriptor_that_is_always_readable_does_not_starve_the_messages(start
     assert probe.wait(lambda: probe.count(m.Readable) > 1)
 
 
-def test_a_descriptor_that_was_closed_and_opened_again_is_watched_anew(start: Start) -> None:
+def test_a_descriptor_that_was_closed_and_opened_again_is_watched_again(start: Start) -> None:
     """The kernel gives the lowest free number to the next file, so another file often has the number of the last."""
     probe, address = start()
     pipes = [os.pipe2(os.O_NONBLOCK)]
@@ -290,32 +290,32 @@ def test_several_threads_may_tell_one_actor_and_nothing_is_lost_or_disordered(st
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(PATIENCE)
+        thread.join(TIMEOUT)
     assert probe.wait(lambda: probe.count(m.Saved) == 2000)
     for number in range(4):
         own = [message.ticket for message in probe.got if isinstance(message, m.Saved) and message.mesh == str(number)]
         assert own == list(range(500))
 
 
-def test_a_full_inbox_drops_counts_and_still_hears_the_end(start: Start) -> None:
+def test_a_full_inbox_drops_counts_and_still_accepts_a_stop(start: Start) -> None:
     probe, address = start()
     hold, held = threading.Event(), threading.Event()
 
     def does(message: Message, now: float) -> Iterable[Message]:
         held.set()
-        assert hold.wait(PATIENCE)
+        assert hold.wait(TIMEOUT)
         return []
 
     probe.does = does
     address.tell(m.ForgetMesh("first"))
-    assert held.wait(PATIENCE)
+    assert held.wait(TIMEOUT)
     message = m.Resolved()
     for _ in range(INBOX_BOUND + 30):
         address.tell(message)
     assert address.dropped == 30
     address.tell(m.Stop())
     hold.set()
-    assert probe.closed.wait(PATIENCE)
+    assert probe.closed.wait(TIMEOUT)
     assert probe.count(m.Resolved) == INBOX_BOUND
 
 
@@ -344,13 +344,13 @@ def test_when_one_fails_the_others_go_on(start: Start) -> None:
     (failing, fails), (other, goes_on) = start(), start()
     failing.does = lambda message, now: [][0]
     fails.tell(m.Resolved())
-    assert failing.closed.wait(PATIENCE)
+    assert failing.closed.wait(TIMEOUT)
     goes_on.tell(m.Resolved())
     assert other.wait(lambda: bool(other.got))
     assert not fails.alive
 
 
-def test_an_actor_that_ends_says_so_after_it_let_go(start: Start) -> None:
+def test_an_actor_reports_its_end_after_it_has_closed(start: Start) -> None:
     above, supervisor = start()
     probe, address = start(supervisor=supervisor, actor_id=3)
     above.does = lambda message, now: [] if probe.closed.is_set() else [][0]
@@ -361,7 +361,7 @@ def test_an_actor_that_ends_says_so_after_it_let_go(start: Start) -> None:
     assert probe.got == [m.Resolved()], "what came before the end is handled first"
 
 
-def test_each_holder_of_chance_draws_its_own() -> None:
+def test_each_random_generator_has_its_own_seed() -> None:
     runtime = ThreadedRuntime()
     assert runtime.random("a").random() != runtime.random("a").random()
     assert runtime.entropy(32) != runtime.entropy(32)

@@ -1,4 +1,4 @@
-"""The deterministic runtime: equal seeds give equal runs, and an error comes with its time and place."""
+"""The deterministic runtime: equal seeds give equal runs, and an error comes with its time and its actor."""
 
 from __future__ import annotations
 
@@ -17,13 +17,14 @@ from actors.base import Actor
 from actors.runtime import INBOX_BOUND, Runtime
 from actors.virtual import VirtualHost, VirtualRuntime, describe
 from actors.wiring import Directory
+from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.core import Message
 
 SCRIPT = """
 import sys
-from scenarios.simulation import World
-world = World(int(sys.argv[1]), 6)
+from scenarios.simulated.simulation import World
+world = World(int(sys.argv[1]), 4)
 world.start()
 world.form()
 world.run(5.0)
@@ -88,11 +89,17 @@ def trace(seed: int, hash_seed: str) -> str:
     return subprocess.check_output(command, cwd=ROOT, env=environment, text=True, timeout=60)
 
 
-def test_equal_seeds_give_equal_traces_in_two_processes_and_another_seed_another_trace() -> None:
+def test_equal_seeds_give_equal_traces_in_two_processes() -> None:
     one = trace(1, "1")
     assert len(one.split()[0]) == 32
     assert trace(1, "4242") == one
-    assert trace(2, "1") != one
+
+
+def test_another_seed_gives_another_trace() -> None:
+    worlds = [World(seed, 1) for seed in (1, 2)]
+    for world in worlds:
+        world.start()
+    assert worlds[0].runtime.trace != worlds[1].runtime.trace
 
 
 def test_events_run_in_the_order_of_their_times_and_then_in_the_order_in_which_they_were_added() -> None:
@@ -335,15 +342,15 @@ def test_an_older_directory_is_ignored_and_new_actors_get_the_snapshots() -> Non
     host = runtime.host("a")
     teller, tell = started(host)
     devices = [started(host, mesh=f"mesh{number}") for number in range(3)]
-    places = {(ActorKind.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
+    slots = {(ActorKind.DEVICE, f"mesh{number}"): address for number, (_, address) in enumerate(devices)}
     snapshots = {f"mesh{number}": m.RoutesChanged(f"mesh{number}", 1, ()) for number in range(3)}
     teller.does = lambda message, now: [snapshots[message.mesh]]
-    tell.tell(Directory(2, places))
+    tell.tell(Directory(2, slots))
     for mesh in snapshots:
         tell.tell(m.ForgetMesh(mesh))
     runtime.run(1.0)
     late, address = started(host, mesh="mesh0")
-    tell.tell(Directory(3, {**places, (ActorKind.DEVICE, "mesh0"): address}))
+    tell.tell(Directory(3, {**slots, (ActorKind.DEVICE, "mesh0"): address}))
     tell.tell(Directory(1, {}))
     runtime.run(2.0)
     assert late.got == [snapshots["mesh0"]], "each mesh's own snapshot is kept, not only the last of its kind"

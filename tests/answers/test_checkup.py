@@ -61,7 +61,7 @@ def config(text: str) -> Config:
     return parse(text, "file", CONFIG)
 
 
-def said(found: Facts, text: str = "") -> dict[str, State]:
+def states_by_topic(found: Facts, text: str = "") -> dict[str, State]:
     """The worst state for each topic."""
     order = list(State)
     worst: dict[str, State] = {}
@@ -72,11 +72,11 @@ def said(found: Facts, text: str = "") -> dict[str, State]:
 
 def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
     blind = replace(WELL, module=None, tun=None)
-    assert said(blind)["wireguard"] is State.WRONG
+    assert states_by_topic(blind)["wireguard"] is State.WRONG
     working = replace(blind, daemon=DaemonFacts("1.0", 51800, backends=frozenset({"userspace"})))
-    assert said(working)["wireguard"] is State.GOOD
+    assert states_by_topic(working)["wireguard"] is State.GOOD
     idle = replace(blind, daemon=DaemonFacts("1.0", 51800, backends=frozenset({"dry-run"})))
-    assert said(idle)["wireguard"] is State.WRONG
+    assert states_by_topic(idle)["wireguard"] is State.WRONG
 
 
 def test_every_check_has_a_result_on_a_healthy_host() -> None:
@@ -163,7 +163,7 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
     ],
 )
 def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, state: State) -> None:
-    assert said(replace(WELL, **changes), text)[topic] is state
+    assert states_by_topic(replace(WELL, **changes), text)[topic] is state
 
 
 @pytest.mark.parametrize(
@@ -243,8 +243,8 @@ def test_a_user_who_may_not_ask_the_daemon_is_not_told_that_its_port_is_taken() 
     refused = Problem("no-permission", "user 1000 has no permission", "run this as root")
     taken = {("tcp", 51800): "Address already in use", ("udp", 51820): "Address already in use"}
     seen = replace(WELL, daemon=None, net_admin=False, listening=taken)
-    assert (said(seen)["ports"], said(seen)["permission"]) == (State.WRONG, State.WARNING)
-    found = said(replace(seen, daemon_error=refused))
+    assert (states_by_topic(seen)["ports"], states_by_topic(seen)["permission"]) == (State.WRONG, State.WARNING)
+    found = states_by_topic(replace(seen, daemon_error=refused))
     assert found["ports"] is State.UNKNOWN
     assert "permission" not in found
 

@@ -24,7 +24,7 @@ from tests.typed import typed
 
 
 @pytest.fixture(scope="module")
-def told() -> list[tuple[str, str]]:
+def all_events() -> list[tuple[str, str]]:
     """Kind and name of all events that the last of four hosts reports. The second host restarts, the third crashes for
     good and is evicted, and the first leaves, whether it leads or not."""
     world = World(5, 4, heartbeat_interval=1.0)
@@ -46,19 +46,19 @@ def told() -> list[tuple[str, str]]:
     return [(row["kind"], row["name"]) for row in last.dashboard.events("demo", "", None, MAX_EVENTS)["events"]]
 
 
-def test_the_events_of_each_member_are_in_order(told: list[tuple[str, str]]) -> None:
+def test_the_events_of_each_member_are_in_order(all_events: list[tuple[str, str]]) -> None:
     hosts = ("host1", "host2", "host3")
-    fates = {name: [kind for kind, of in told if of == name and kind not in ("leader", "path")] for name in hosts}
-    assert fates["host2"][-2:] == ["daemon-down", "back"]
-    assert fates["host3"][-2:] == ["pruned", "evicted"]
-    assert fates["host1"][-1:] == ["left"]
-    assert ("mesh-works", "") in told
+    kinds = {name: [kind for kind, of in all_events if of == name and kind not in ("leader", "path")] for name in hosts}
+    assert kinds["host2"][-2:] == ["daemon-down", "back"]
+    assert kinds["host3"][-2:] == ["pruned", "evicted"]
+    assert kinds["host1"][-1:] == ["left"]
+    assert ("mesh-works", "") in all_events
 
 
-def test_no_event_is_reported_twice(told: list[tuple[str, str]]) -> None:
-    assert told.count(("evicted", "host3")) == 1
-    assert told.count(("left", "host1")) == 1
-    assert told.count(("daemon-down", "host2")) == 1
+def test_no_event_is_reported_twice(all_events: list[tuple[str, str]]) -> None:
+    assert all_events.count(("evicted", "host3")) == 1
+    assert all_events.count(("left", "host1")) == 1
+    assert all_events.count(("daemon-down", "host2")) == 1
 
 
 def alarm(number: int) -> m.Alarm:
@@ -111,8 +111,8 @@ def test_a_problem_with_a_new_message_is_reported_again_but_not_solved() -> None
         journal.update(m.DeviceWarned("mesh", number, problems), None, 0)
         assert journal.problems.of(["mesh"]) == list(problems)
     rows = journal.since("", None, 9, "")["events"]
-    told = [("problem", "2 packets lost"), ("problem", "3 packets lost"), ("solved", "3 packets lost")]
-    assert [(row["kind"], row["text"]) for row in rows] == told
+    expected = [("problem", "2 packets lost"), ("problem", "3 packets lost"), ("solved", "3 packets lost")]
+    assert [(row["kind"], row["text"]) for row in rows] == expected
 
 
 @pytest.mark.parametrize(("joining", "counted"), [(MAX_PER_CHANGE, []), (MAX_PER_CHANGE + 9, ["9 more members"])])

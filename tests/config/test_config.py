@@ -368,7 +368,7 @@ def test_the_keys_for_routes_become_a_policy_for_each_mesh() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "expected"),
     [
         ("meshes: yes\n", [(1, "meshes: is a single value")]),
         ("meshes:\n  office: yes\n", [(2, "meshes.office: is a single value")]),
@@ -387,9 +387,9 @@ def test_the_keys_for_routes_become_a_policy_for_each_mesh() -> None:
         ("weight: 256\nshards: 512\n", [(1, "out of range"), (2, "out of range")]),
     ],
 )
-def test_a_mistake_for_one_mesh_is_reported_with_its_path(text: str, said: list[tuple[int, str]]) -> None:
+def test_a_mistake_for_one_mesh_is_reported_with_its_path(text: str, expected: list[tuple[int, str]]) -> None:
     found = mistakes(text)
-    assert len(found) == len(said)
-    for line, (number, words) in zip(found, said, strict=True):
+    assert len(found) == len(expected)
+    for line, (number, words) in zip(found, expected, strict=True):
         assert line.startswith(f"{number}: ")
         assert words in line

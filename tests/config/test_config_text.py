@@ -73,7 +73,7 @@ def test_it_has_every_key_with_its_meaning_unit_and_default() -> None:
 
 texts = st.text(st.characters(categories=["L", "N", "P", "S", "Zs"]), min_size=1, max_size=12).filter(str.isprintable)
 words = texts.filter(lambda text: text not in FOR_A_SHELL)
-lines = st.lists(words, max_size=3).map(lambda said: shlex.join(["/x", *said]))
+lines = st.lists(words, max_size=3).map(lambda items: shlex.join(["/x", *items]))
 values: dict[str, st.SearchStrategy[Any]] = {
     "name": st.from_regex(r"[a-z0-9]([a-z0-9-]{0,8}[a-z0-9])?", fullmatch=True),
     "state_dir": texts.map(lambda text: Path(f"/s/{text}")),
@@ -85,7 +85,7 @@ values: dict[str, st.SearchStrategy[Any]] = {
         lambda them: tuple(map(endpoint, them))
     ),
     "metrics_listen": st.sampled_from([(), ("9478",), ("[::1]:1",)]).map(lambda them: tuple(map(listen, them))),
-    "post_up": st.lists(lines, max_size=3, unique=True).map(lambda said: tuple(map(command, said))),
+    "post_up": st.lists(lines, max_size=3, unique=True).map(lambda items: tuple(map(command, items))),
     "advertise": st.sampled_from([(), ("2001:db8::/32", "fd00::/8")]).map(lambda them: tuple(map(route, them))),
     "import_routes": st.sampled_from([(), ("!2001:db8::/32",), ("fd00::/8", "!::/0")]).map(
         lambda them: tuple(map(rule, them))

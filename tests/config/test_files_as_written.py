@@ -100,7 +100,7 @@ WRONG = {
 }
 
 
-def said(text: str) -> str:
+def error_of(text: str) -> str:
     with pytest.raises(LocalError) as refused:
         parse(text, "file")
     return refused.value.problem.message
@@ -113,7 +113,7 @@ def test_a_file_means_what_its_clean_form_means(text: str) -> None:
 
 @pytest.mark.parametrize("text", WRONG)
 def test_a_mistake_is_named_with_its_line_and_what_to_write(text: str) -> None:
-    message = said(text)
+    message = error_of(text)
     assert "\n" not in message
     with pytest.raises(LocalError, match=f"^file:{WRONG[text]}"):
         parse(text, "file")
@@ -127,5 +127,5 @@ def test_a_file_is_read_in_the_encoding_that_it_was_saved_in(encoding: str) -> N
 
 def test_letters_that_are_no_unicode_are_refused_where_they_matter() -> None:
     text = decode("name: paris\nstateDir: /srv/Büro\n".encode("cp1252"))
-    assert "file:2: stateDir: is not saved as UTF-8" in said(text)
-    assert "/srv/Büro" in said(text)
+    assert "file:2: stateDir: is not saved as UTF-8" in error_of(text)
+    assert "/srv/Büro" in error_of(text)
