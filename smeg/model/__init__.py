@@ -3,5 +3,12 @@
 They are immutable, so all actors of a node can share one object. When a large value such as `Members` changes, the new
 version shares everything that is the same with the one before.
 
-Start with `members.py` and `device.py`.
+| Subject | Files |
+|---|---|
+| members | `members` (start here), `rings`, `former_members`, `role_reasons`, `tags` |
+| interfaces and tunnels | `device`, `slack`, `round_trip`, `forwarding`, `hooks`, `new_keys` |
+| routes | `route_policy`, `advertised_routes`, `load_sharing` |
+| IPv4, exits and shared networks | `ipv4`, `exits`, `shares`, `shared_here`, `host_plan` |
+| static clients | `static_clients`, `device_evictions` |
+| one mesh on this node | `stored`, `restored`, `mesh_settings`, `enforced_rules` |
 """

@@ -45,14 +45,13 @@ def evicted(
 ) -> frozenset[bytes]:
     """The WireGuard keys of all static clients that are evicted by annexes of `members`. `wall` is in seconds since
     1970."""
-    found = [
-        keys
-        for node, by_label in annexes.items()
-        if LABEL in by_label and node in members and by_label[LABEL].body
-        for keys, expires in (read_evictions(mesh, by_label[LABEL].body),)
-        if expires > wall
-    ]
-    return NOBODY.union(*found) if found else NOBODY
+    found: set[bytes] = set()
+    for node, by_label in annexes.items():
+        if LABEL in by_label and node in members:
+            keys, expires = read_evictions(mesh, by_label[LABEL].body)
+            if expires > wall:
+                found |= keys
+    return frozenset(found)
 
 
 @lru_cache(maxsize=1024)
@@ -67,9 +66,9 @@ def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
 
 def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
     match orjson.loads(body):
-        case {"admin": str(admin), "devices": list(devices), "signature": str(signature)} if 0 < len(
-            devices
-        ) <= MAX_EVICTED and all(isinstance(each, str) for each in devices):
+        case {"admin": str(admin), "devices": list(devices), "signature": str(signature)}:
+            if not 0 < len(devices) <= MAX_EVICTED or not all(isinstance(each, str) for each in devices):
+                raise ValueError(f"not 1 to {MAX_EVICTED} keys")
             keys = [from_base64(each) for each in devices]
         case _:
             raise ValueError("no list of devices")
@@ -79,7 +78,7 @@ def _read(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
     if mesh_id(certificate.root) != mesh or not certificate.document.signed_by(certificate.root):
         raise ValueError("an admin that the root does not know")
     if any(len(key) != KEY_BYTES for key in keys) or keys != sorted(set(keys)):
-        raise ValueError("not different keys, in order")
+        raise ValueError("the keys are malformed, repeated or not sorted")
     if not verify(certificate.key, from_base64(signature), _signed(mesh, keys)):
         raise ValueError("not signed by the admin")
     return frozenset(keys), certificate.grant.expires

@@ -10,7 +10,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.members import Members
 
-KEPT = 256
+MAX_REMEMBERED = 256
 """former members that are remembered."""
 MIN_ID_LENGTH = 4
 """letters of an id that are enough to find a former member."""
@@ -32,7 +32,7 @@ class FormerMembers:
             if member is not None:
                 self._former.pop(node, None)
                 self._former[node] = member.record.name, _REASONS.get(why, "is no longer in")
-        while len(self._former) > KEPT:
+        while len(self._former) > MAX_REMEMBERED:
             del self._former[next(iter(self._former))]
 
     def explain(self, text: str, mesh: str) -> LocalError | None:

@@ -19,7 +19,7 @@ MAX_COMMANDS = 8
 FOR_A_SHELL = frozenset(("|", "||", "&", "&&", ";", ">", ">>", "<", "2>", "2>&1"))
 """Words that only a shell understands, unless they are quoted."""
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", re.DOTALL)
-_OF_A_SHELL = re.compile(
+_SHELL_SYNTAX = re.compile(
     r"""(?<!\S) (?: [0-9&]?>>?(?:&[0-9]|[^\s>]*) | <<?(?=[\s/]|$) | \|\|?(?=\s|$) | &&?(?=\s|$) | ; )  # as a word
     | ;(?=[\s/]|$) | [|&](?=\s|$)  # behind a word
     | \$\( | ` | \$\{?SMEG_[A-Z_]+\}?""",
@@ -53,7 +53,7 @@ def command(text: str) -> Command:
         raise ValueError(f"cannot be split into words: {str(error).lower()}") from None
     if not words or not words[0].startswith("/"):
         raise ValueError(f"begins with {words[0]!r}" if words else "is empty")
-    if found := _OF_A_SHELL.search(_QUOTED.sub("x", text)):
+    if found := _SHELL_SYNTAX.search(_QUOTED.sub("x", text)):
         instead = "write a list of commands" if found[0] in (";", "&&") else "quote it if it is meant as text"
         raise ValueError(f"holds {found[0]}, which only a shell understands ({instead}, or use /bin/sh -c '…')")
     return Command(words)

@@ -116,8 +116,8 @@ def body(number: int) -> bytes:
 
 
 def choose(node: NodeKey, held: int, taken: Collection[int]) -> int:
-    """The number of a member: the one that it has held before, or the first free one of a sequence that follows from
-    its key. `taken` are those of others."""
+    """The number of a member: the one that it has `held` before, or the first free one of a sequence that follows from
+    its key. `taken` are the numbers of other members."""
     if held and held not in taken:
         return held
     for attempt in count():
@@ -133,7 +133,7 @@ def mapped(network: IPv4Network) -> IPv6Network:
 
 
 def mapped_host(address: int) -> IPv6Network:
-    """The same for a single address, but quick enough for thousands."""
+    """Like `mapped`, for a single address as a number. It is quick enough for thousands."""
     return prefix(_FIRST_MAPPED + address, 128)
 
 
@@ -144,7 +144,7 @@ def read(text: str) -> IPv6Network:
 
 
 def plain(network: IPv6Network) -> IPv4Network | IPv6Network:
-    """The prefix as people and WireGuard know it."""
+    """The inverse of `mapped`. Other IPv6 prefixes stay as they are."""
     packed = network.network_address.packed
     if network.prefixlen < 96 or packed[:12] != _MAPPED:
         return network

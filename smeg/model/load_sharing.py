@@ -47,22 +47,26 @@ weights still get their shares to within a few hundredths."""
 
 def part_of(address: IPv6Address) -> int:
     """The part of its mesh in which an address lies."""
-    return address.packed[8] >> 8 - PART_BITS
+    return address.packed[8] >> (8 - PART_BITS)
 
 
 def prefixes(overlay: IPv6Network, mask: int) -> list[IPv6Network]:
     """The parts in `mask` of a mesh's prefix, as the fewest possible prefixes, sorted."""
-    base, length = int(overlay.network_address), OVERLAY_BITS + PART_BITS
-    found, part = list[IPv6Network](), 0
-    while part < PARTS:
-        # The largest number of parts, beginning here, that form a single prefix.
-        size = part & -part or PARTS
-        while size and ~mask >> part & (1 << size) - 1:
-            size >>= 1
-        if size:
-            found.append(prefix(base | part << 128 - length, length + 1 - size.bit_length()))
-        part += size or 1
-    return found
+    base = int(overlay.network_address)
+    length = OVERLAY_BITS + PART_BITS
+
+    def cover(first: int, bits: int) -> list[IPv6Network]:
+        """The prefixes for the `2**bits` parts that begin with `first`."""
+        count = 1 << bits
+        all_parts = (1 << count) - 1
+        parts = (mask >> first) & all_parts
+        if not parts:
+            return []
+        if parts == all_parts:
+            return [prefix(base | (first << (128 - length)), length - bits)]
+        return cover(first, bits - 1) + cover(first + count // 2, bits - 1)
+
+    return cover(0, PART_BITS)
 
 
 @lru_cache(maxsize=1 << 12)

@@ -7,7 +7,7 @@ from smeg.documents.records import Member
 
 CHOSEN = "chosen"
 METERED = "metered"
-"""This reason and `CHOSEN` are set by the node's user. Other nodes have found out the other reasons."""
+"""This reason and `CHOSEN` are set by the node's user. The other reasons are the results of dial-back tests."""
 _REASONS = {
     CHOSEN: "its configuration says so",
     METERED: "its line is metered",

@@ -7,37 +7,37 @@ from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from smeg.errors import LocalError
-from smeg.model.shares import MOST, Share, check, read_shares
+from smeg.model.shares import MAX_SHARES, Share, check, read_shares
 
 
 @dataclass(frozen=True, slots=True)
 class SharedHere:
     ipv4: tuple[Share, ...] = ()
-    """Only with ranges that were chosen. Others differ from mesh to mesh."""
+    """They have a range only if the user has chosen one. Automatic ranges differ from mesh to mesh."""
     ipv6: Mapping[IPv6Network, bool] = field(default_factory=dict)
     """The networks, and whether the addresses of members are translated there."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
 
     def shared(self, asked: Mapping[str, object]) -> SharedHere:
-        """With one more network, or another setting for it. Raises `LocalError` (`bad-argument`)."""
+        """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
         match asked:
             case {"network": str(text), "site": str(site), "translated": bool(translated)}:
-                network, also_as = read_network(text), str(asked.get("range") or "")
+                network = read_network(text)
             case _:
                 raise LocalError("bad-argument", "the request names no network", "use `smeg-cli share`")
         others = self._without(network)
-        if len(others.ipv4) + len(others.ipv6) >= MOST:
+        if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
             hint = "end one with `smeg-cli unshare`, or share a wider network"
-            raise LocalError("too-many-shares", f"a node can share at most {MOST} networks", hint)
+            raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} networks", hint)
         check(network, site)
-        chosen = _read_range(also_as, network) if also_as else 0
+        chosen = _read_range(str(asked["range"]), network) if asked.get("range") else 0
         if isinstance(network, IPv6Network):
             return replace(others, ipv6={**others.ipv6, network: translated})
         return replace(others, ipv4=(*others.ipv4, Share(network, site, chosen, translated)))
 
     def unshared(self, asked: Mapping[str, object]) -> SharedHere:
-        """Without a network. Raises `LocalError` (`bad-argument`, `not-shared`)."""
+        """The settings after an `unshare` request. Raises `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(str(asked.get("network", "")))
         others = self._without(network)
         if others == self:

@@ -2,8 +2,8 @@
 
 A member that shares a network lists it in an annex. Two offices often have the same network. So each shared network of
 up to 256 addresses also gets a *range*, an equally large part of the mesh's own IPv4 network, which leads to this
-office only: behind a member with the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20. Whoever shares a
-network can also choose its range, of any size.
+office only: behind a member with the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20. The user can also
+choose the range, for a network of any size.
 
 A *site* names the location of a network. Members that share the same network at the same site have the same range,
 and replace each other. Otherwise each member is a site of its own.
@@ -29,11 +29,11 @@ from smeg.model.members import Members
 
 LABEL = "shares"
 """The label of the annex."""
-MOST = 32
+MAX_SHARES = 32
 """shared networks of one member."""
 WIDEST = 8
 """The shortest prefix of a shared network."""
-RANGED = 24
+WIDEST_WITH_RANGE = 24
 """The shortest prefix of a network that gets a range."""
 FIRST_RANGE = 128
 """The third octet of the first range. The addresses below are those of members."""
@@ -63,7 +63,7 @@ class Share:
 
 
 Range = int | IPv4Network
-"""A range that somebody has chosen, or the third octet of one in the mesh's own network. 0 stands for none."""
+"""A network that the user has chosen, or the third octet of a range in the mesh's own network. 0 stands for none."""
 Location = tuple[str, IPv4Network]
 """A site, and a network there."""
 
@@ -84,8 +84,8 @@ def read_body(text: bytes) -> tuple[Share, ...]:
 
 def read_shares(value: object) -> tuple[Share, ...]:
     """Read a list of `Share.fields`. Raises `ValueError`."""
-    if not isinstance(value, list) or len(value) > MOST:
-        raise ValueError(f"shared networks are a list of at most {MOST}")
+    if not isinstance(value, list) or len(value) > MAX_SHARES:
+        raise ValueError(f"shared networks are a list of at most {MAX_SHARES}")
     return tuple(map(_read_share, value))
 
 
@@ -98,15 +98,17 @@ def _read_share(value: object) -> Share:
             "translated": bool(translated),
         }:
             share = Share(IPv4Network(network), site, IPv4Network(part) if isinstance(part, str) else part, translated)
-            if share.network.prefixlen >= WIDEST and is_label(site) and _is_range(share):
+            if share.network.prefixlen >= WIDEST and is_label(site) and _has_valid_range(share):
                 return share
     raise ValueError("this is no shared network")
 
 
-def _is_range(share: Share) -> bool:
+def _has_valid_range(share: Share) -> bool:
     if isinstance(share.range, IPv4Network):
         return share.range.prefixlen == share.network.prefixlen
-    return not share.range or (FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= RANGED)
+    return not share.range or (
+        FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= WIDEST_WITH_RANGE
+    )
 
 
 def check(network: IPv4Network | IPv6Network, site: str) -> None:
@@ -125,8 +127,8 @@ def may_share(grant: Grant, share: Share) -> bool:
 
 
 def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> bool:
-    """Whether all members need IPv4 addresses: one that may share networks does so, or just asks for IPv4. Then it has
-    the annex, perhaps with an empty list."""
+    """Whether all members need IPv4 addresses, because a member that may share networks has published the annex. With
+    an empty list it only asks for IPv4."""
     asking = (members.get(node) for node, own in annexes.items() if LABEL in own and own[LABEL].body)
     return any(may_ask_for_ipv4(member.certified.grant) for member in asking if member is not None)
 
@@ -134,7 +136,7 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
 def member_addresses(
     mesh: ipv4.MeshNetwork, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, IPv4Address]:
-    """The IPv4 addresses of the members. Empty if only exits and those that use them have one."""
+    """The IPv4 addresses of the members. Empty if only exits and their users have one."""
     if not mesh.for_all and not is_ipv4_wanted(members, annexes):
         return {}
     return {node: mesh.network[number] for node, number in ipv4.numbers(members, annexes).items()}
@@ -162,7 +164,7 @@ def reached(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Sha
 
 
 def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location]:
-    """The site and network that has each range. If two sites publish the same range, that of the lower key keeps it."""
+    """The site and network that has each range. If two members publish the same range, the lower key wins."""
     found: dict[Range, Location] = {}
     for node in sorted(shared):
         for share in shared[node]:
@@ -184,14 +186,14 @@ def with_ranges(wanted: Iterable[Share], holders: Mapping[Range, Location]) -> t
             found.append(share)
             continue
         number = ranges.get(share.location, 0)
-        if not number and share.network.prefixlen >= RANGED:
-            number = _free(share, taken)
+        if not number and share.network.prefixlen >= WIDEST_WITH_RANGE:
+            number = _free_range(share, taken)
             taken.add(number)
         found.append(replace(share, range=number))
     return tuple(found)
 
 
-def _free(share: Share, taken: Container[Range]) -> int:
+def _free_range(share: Share, taken: Container[Range]) -> int:
     """The first free range of a sequence that follows from the site and the network. 0 if there is none."""
     drawn = blake2b(f"{share.site} {share.network}".encode(), digest_size=1, person=b"smeg-ipv4-range").digest()[0]
     sequence = (FIRST_RANGE + (drawn + step) % _RANGES for step in range(_RANGES))
@@ -227,22 +229,22 @@ def routes(
     may have no tunnels, so they are the last choice.
     """
     ranges = holders(shared)
-    leading: dict[IPv4Network, list[NodeKey]] = {}
-    first: dict[IPv4Network, str] = {}
+    gateways: dict[IPv4Network, list[NodeKey]] = {}
+    first_site: dict[IPv4Network, str] = {}
     for each in (share for found in shared.values() for share in found):
-        first[each.network] = min(each.site, first.get(each.network, each.site))
+        first_site[each.network] = min(each.site, first_site.get(each.network, each.site))
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
             if part := held_range(mesh, share, ranges):
-                leading.setdefault(part, []).append(node)
-            if first[share.network] == share.site and share.network not in ranges:
-                leading.setdefault(share.network, []).append(node)
+                gateways.setdefault(part, []).append(node)
+            if first_site[share.network] == share.site and share.network not in ranges:
+                gateways.setdefault(share.network, []).append(node)
     for share in shared.get(own, ()):
-        leading.pop(share.network, None)
+        gateways.pop(share.network, None)
         if part := range_of(mesh, share):
-            leading.pop(part, None)
+            gateways.pop(part, None)
     chosen = {}
-    for network, nodes in leading.items():
+    for network, nodes in gateways.items():
         alive = [node for node in nodes if reached(node)]
         candidates = [node for node in alive if node not in stopped] or alive
         if candidates:

@@ -1,5 +1,5 @@
-"""Static clients: devices without a daemon, such as phones, each connected to one peer. This file has how the peer
-publishes them, and which ones count.
+"""Static clients: devices without a daemon, such as phones, each connected to one peer. This file has the annex in
+which the peer publishes them, and decides which ones count.
 
 A peer vouches for its static clients: it lists their WireGuard keys in an annex. The static clients are not members and
 take no part in gossip. The address of a static client follows from its key, as for every member, so a peer cannot claim
@@ -7,7 +7,7 @@ the address of a member. A static client stops counting when
 
 - the peer is no longer a member,
 - the peer removes it from the annex,
-- the time has come that the annex names, or
+- it expires, or
 - an admin evicts it (`device_evictions`).
 """
 
@@ -128,22 +128,18 @@ def revised(
     `LocalError`."""
     name = str(arguments.get("name", ""))
     if command == "delete-static":
-        others = tuple(client for client in clients if client.name != name)
-        if others == clients:
-            known = ", ".join(client.name for client in clients) or "none"
-            message = f"this node has no device called {name[:40]!r}"
-            hint = f"devices of this node: {known}; an admin can evict those of other peers"
-            raise LocalError("unknown-static", message, hint)
-        return others
+        return _without_client(clients, name)
     check_clock(wall)
-    clients = tuple(client for client in clients if client.expires > wall)
-    lasts = arguments.get("expires", LIFETIME)
-    if type(lasts) is not int or not 0 < lasts <= MOST:
+    clients = still_valid(clients, wall)
+    lifetime = arguments.get("expires", LIFETIME)
+    if type(lifetime) is not int or not 0 < lifetime <= MOST:
         raise LocalError(
             "bad-argument", f"a device can be valid for 1 to {MOST} seconds", "give --expires, such as 30d"
         )
     try:
-        client = StaticClient(name, from_wireguard_text(str(arguments.get("wireguard", ""))), min(wall + lasts, until))
+        client = StaticClient(
+            name, from_wireguard_text(str(arguments.get("wireguard", ""))), min(wall + lifetime, until)
+        )
     except ValueError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "choose another name") from error
     if any(each.name == name for each in clients):
@@ -153,6 +149,15 @@ def revised(
         hint = "remove one with `smeg-cli delete-static`"
         raise LocalError("too-many-static", f"a peer can have at most {MAX_STATIC} devices", hint)
     return (*clients, client)
+
+
+def _without_client(clients: tuple[StaticClient, ...], name: str) -> tuple[StaticClient, ...]:
+    others = tuple(client for client in clients if client.name != name)
+    if others == clients:
+        known = ", ".join(client.name for client in clients) or "none"
+        hint = f"devices of this node: {known}; an admin can evict those of other peers"
+        raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
+    return others
 
 
 def still_valid(clients: Iterable[StaticClient], wall: int) -> tuple[StaticClient, ...]:

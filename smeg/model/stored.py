@@ -55,7 +55,7 @@ class StoredMesh:
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """A mesh that has ended on this node although nobody here asked for it."""
+    """A mesh that has ended on this node without a command of its user: by an eviction, for example."""
 
     mesh: str
     problem: Problem

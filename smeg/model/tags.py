@@ -44,7 +44,10 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
     found = frozenset(map(str, tags))
     for tag in found:
         if not is_label(tag):
-            raise LocalError("bad-argument", f"the tag {tag[:60]!r} is not {WORDS}{meant(tag)}", "choose another word")
+            # Only rules write `tag:` before a tag.
+            name = tag.removeprefix("tag:")
+            suggestion = f" (did you mean {name}?)" if is_label(name) else meant(name)
+            raise LocalError("bad-argument", f"the tag {tag[:60]!r} is not {WORDS}{suggestion}", "choose another word")
     if len(found) > MOST:
         raise LocalError("bad-argument", f"a member can have {MOST} tags, not {len(found)}", "leave some out")
     return found
@@ -57,7 +60,9 @@ def tags_of(member: Member, settings: Mapping[str, Setting]) -> frozenset[str]:
     if own is not None and (found := _read(own.value, entrance)) is not None:
         return found
     invited = settings.get(of_invitation(entrance)) if entrance is not None else None
-    return _read(invited.value, None) or NONE if invited is not None else NONE
+    if invited is None:
+        return NONE
+    return _read(invited.value, None) or NONE
 
 
 def tags_of_members(

@@ -1,15 +1,17 @@
-"""Routes to prefixes through other members, across any number of meshes.
+"""Routes to prefixes through other members, across any number of meshes. `docs/routing.md` has the rules.
 
-    received_advertisements    the advertisements in one mesh that count
-    member_advertisements      verifies those of one member hop by hop, with `foreign_members`
-    path_vector                chooses among the advertised routes, without loops at any moment
-    chosen_routes              makes routes for interfaces from the chosen ones
-    routed_mesh                one mesh from the point of view of the routing table
-    core                       joins all of these for all meshes of the daemon
-    mesh_ipv4                  IPv4 addresses and shared networks in one mesh
-    host_planner               what the host needs for IPv4, exits and shared networks
-
-Start with `path_vector.py`, which needs nothing else of the daemon. `docs/routing.md` has the rules and the reasons.
+core                       the routing table of the daemon; start here
+received_advertisements    which advertisements in one mesh count
+member_advertisements      verifies the advertisements of one member, hop by hop
+foreign_members            verifies the bridges in meshes to which this node does not belong
+path_vector                chooses among the advertised routes, without loops at any moment
+routed_mesh                the routes and this node's advertisements in one mesh, until they are sent
+mesh_ipv4                  IPv4 addresses and shared networks in one mesh
+advertisement_budget       which advertisements a bridge publishes if not all fit
+advertisement_labels       the annexes in which advertisements travel
+host_planner               what the host needs for IPv4, exits and shared networks
+probing                    when the uplink of an exit, or a network behind this node, counts as lost
+problems                   the texts of the problems that all of these report
 """
 
 from smeg.moved import departed

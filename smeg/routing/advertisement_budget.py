@@ -29,31 +29,30 @@ class Chosen:
 
 
 def choose(
-    into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, most: int
+    into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, max_annexes: int
 ) -> Chosen:
-    """Choose as many advertisements as fit into `most` annexes. Each advertisement and each certificate takes one
-    annex."""
+    """Choose as many advertisements as fit into `max_annexes` annexes. Each advertisement and each certificate takes
+    one annex."""
     kept: dict[IPv6Network, Advertisement] = {}
-    found: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
+    proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
     certificates: set[bytes] = set()
-    for advertisement in _in_turn(
-        sorted(advertisements.values(), key=lambda advertisement: (advertisement.length, advertisement.prefix)), 1
-    ):
+    shortest_first = sorted(advertisements.values(), key=lambda each: (each.length, each.prefix))
+    for advertisement in _round_robin(shortest_first, depth=1):
         needed = {
             membership: foreign_proofs[membership]
             for route in advertisement.routes
             for membership in memberships(route, into)
             if membership in foreign_proofs
         }
-        more = set(chain.from_iterable(needed.values())) - certificates
-        if len(kept) + len(certificates) + len(more) < most:
+        added = set(chain.from_iterable(needed.values())) - certificates
+        if len(kept) + len(certificates) + len(added) < max_annexes:
             kept[advertisement.prefix] = advertisement
-            found |= needed
-            certificates |= more
-    return Chosen(kept, found, len(advertisements) - len(kept))
+            proofs |= needed
+            certificates |= added
+    return Chosen(kept, proofs, len(advertisements) - len(kept))
 
 
-def _in_turn(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:
+def _round_robin(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:
     """Sort advertisements in the order in which they get room. All their routes have the same last `depth` hops, which
     are the nearest to this node."""
     ending = [advertisement for advertisement in advertisements if advertisement.length == depth]
@@ -61,6 +60,6 @@ def _in_turn(advertisements: list[Advertisement], depth: int) -> Iterable[Advert
     for advertisement in advertisements:
         if advertisement.length > depth:
             branches.setdefault(advertisement.routes[0].hops[-depth - 1].node, []).append(advertisement)
-    ordered = [_in_turn(branch, depth + 1) for _, branch in sorted(branches.items())]
+    ordered = [_round_robin(branch, depth + 1) for _, branch in sorted(branches.items())]
     rounds = chain.from_iterable(zip_longest(*ordered))
     return [*ending, *(advertisement for advertisement in rounds if advertisement is not None)]

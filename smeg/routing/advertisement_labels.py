@@ -1,7 +1,7 @@
 """The annexes for advertisements: one for each prefix, and one for each certificate that proves the hops.
 
-The certificates of all bridges on a bridge's routes have most of their issuers in common. So each certificate has an
-annex of its own, and is there only once. This file only checks the form.
+The bridges on the routes have most of their issuers in common. So each certificate has an annex of its own, and is
+published only once. This file only checks the form.
 """
 
 from __future__ import annotations
@@ -55,12 +55,11 @@ def bodies(
 
 def _packed(routes: list[AdvertisedRoute]) -> bytes:
     """Pack as many routes as fit into one annex. Those with the most parts of the prefix come first."""
-    packed, kept = b"", list[AdvertisedRoute]()
+    kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
-        more = pack_routes([*kept, route])
-        if len(more) <= MAX_ROUTE_BYTES:
-            packed, kept = more, [*kept, route]
-    return packed
+        if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:
+            kept.append(route)
+    return pack_routes(kept)
 
 
 def is_certificate(label: str) -> bool:

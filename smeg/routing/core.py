@@ -1,8 +1,12 @@
 """The core of the routing table: chooses the routes of all meshes, and what this node advertises in each.
 
-`received_advertisements` decides which advertisements of members are valid, `path_vector` chooses among them, and
-`routed_mesh` keeps the routes and advertisements of one mesh. This file joins them for all meshes of the daemon. It
-emits the routes of each interface, and the advertisements that `smeg.local` signs and publishes.
+`handle` stores the snapshots of each mesh in its `RoutedMesh`. Then `act` takes these steps:
+
+1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. The
+   advertisements of a member that counts as dead are left out, so the death of a bridge is like a withdrawal.
+2. The `PathVector` chooses the shortest routes. Before it changes to a longer one, it waits a second against loops.
+3. `RoutesChanged` gives the routes to the Device actor, which sets them in WireGuard and the kernel.
+4. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
 
 A node in several meshes has an address in each. Packets from its address in a mesh have to take the route that an
 ordinary member of that mesh with this address would take, because other nodes accept them only on that route. So there
@@ -32,7 +36,6 @@ from smeg.model.load_sharing import part_of
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached
 from smeg.routing.advertisement_labels import advertised, read_advertisement
-from smeg.routing.chosen_routes import chosen_routes
 from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused, bridged_around, name_doubled
 from smeg.routing.received_advertisements import AFTER_START
@@ -67,7 +70,7 @@ class RoutingTable(Scheduled):
         self._lost: frozenset[IPv6Network] = frozenset()
         """Networks behind this node to which its host has no route."""
         self._table = PathVector(own, self._behind, policy.weight)
-        self._dirty: set[str] = set()
+        self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._version = 0
@@ -82,62 +85,55 @@ class RoutingTable(Scheduled):
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.MembersChanged():
-                self._touch(message.mesh).received.members = message.members
+                self._mark_changed(message.mesh).received.members = message.members
             case m.LivenessChanged():
-                routed = self._touch(message.mesh)
+                routed = self._mark_changed(message.mesh)
                 routed.received.set_pruned(message.pruned, now)
                 routed.ipv4.set_down(message.down, now)
             case m.AnnexesChanged():
-                routed = self._touch(message.mesh)
+                routed = self._mark_changed(message.mesh)
                 routed.received.annexes = message.annexes
-                if not routed.knows_old_advertisements:
-                    routed.knows_old_advertisements = True
-                    self._keep_old_distances(message.annexes.get(self._own, {}), now)
+                if not routed.has_restored_distances:
+                    routed.has_restored_distances = True
+                    self._restore_distances(message.annexes.get(self._own, {}), now)
             case m.AuthorityChanged(mesh):
-                self._touch(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
+                self._mark_changed(mesh).ipv4_network = network_of(mesh, message.admin_documents.values())
             case m.Admitted():
-                self._touch(message.mesh).own_certificates = message.certificates
+                self._mark_changed(message.mesh).own_certificates = message.certificates
                 for routed in self._meshes.values():
                     # The published advertisements may lack these certificates.
-                    routed.is_published = False
+                    routed.must_publish = True
             case m.MeshStarted():
-                routed = self._touch(message.mesh)
+                routed = self._mark_changed(message.mesh)
                 routed.name = message.name
-                routed.started_at = now if routed.started_at is None else routed.started_at
+                if routed.started_at is None:
+                    routed.started_at = now
                 return self._set_policies()
             case m.MeshStopped():
                 self._meshes.pop(message.mesh, None)
                 self._table.leave(message.mesh)
                 for routed in self._meshes.values():
-                    routed.forget_through(message.mesh)
+                    routed.withdraw_routes_through(message.mesh)
                 return self._set_policies()
             case m.UplinkChanged():
                 self._uplink_works = message.reached
                 self._update_behind()
             case m.NetworksLost():
                 self._lost = message.networks
-                self._dirty |= self._meshes.keys()
+                self._changed_meshes |= self._meshes.keys()
                 self._update_behind()
             case m.Reconfigured():
                 return self._reconfigure(message.routes)
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        out: list[Message] = []
-        overlays = frozenset(map(overlay_prefix, self._meshes))
-        for mesh in sorted(self._dirty & self._meshes.keys() if overlays == self._overlays else self._meshes):
-            out += self._receive(mesh, overlays, schedule.now)
-        if any(routed.received.proofs_changed for routed in self._meshes.values()):
-            for routed in self._meshes.values():
-                # Advertisements that are passed on may need the new certificates.
-                routed.received.proofs_changed = routed.is_published = False
-        self._overlays = overlays
-        self._dirty = self._to_check_again(schedule)
+        out = self._receive_all(schedule.now)
+        self._changed_meshes = self._meshes_to_recheck(schedule)
         out += self._check_bridges()
-        self._keep_own_tables()
+        self._update_own_tables()
         self._update_routes(self._table.settle(schedule))
         for routed in self._meshes.values():
-            routed.settle(schedule, self._policy.shard_bits)
+            routed.update_own_routes(schedule, self._policy.shard_bits)
         meshes = sorted(self._meshes)
         for mesh in meshes:
             out += self._send_routes(mesh, schedule)
@@ -149,22 +145,27 @@ class RoutingTable(Scheduled):
 
     def _reconfigure(self, policy: RoutePolicy) -> list[Message]:
         # If probing is only turned on now, the uplink counts as working until a probe fails.
-        self._uplink_works = self._uplink_works if self._policy.probed and policy.probed else True
+        if not (self._policy.probed and policy.probed):
+            self._uplink_works = True
         for routed in self._meshes.values():
-            routed.is_published &= policy.ipv4_for_all == self._policy.ipv4_for_all
+            if policy.ipv4_for_all != self._policy.ipv4_for_all:
+                routed.must_publish = True
             if routed.own_table is not None:
-                routed.own_table.set_weight(1)
+                routed.own_table.recompute_all()
         self._policy = policy
-        self._dirty |= self._meshes.keys()
+        self._changed_meshes |= self._meshes.keys()
         self._update_behind()
         self._table.set_weight(policy.weight)
         return self._set_policies()
 
-    def _keep_old_distances(self, own: Mapping[str, Annex], now: float) -> None:
-        """Respect the advertisements from before the start. Other nodes use them until they are withdrawn."""
+    def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
+        """Take over the distances in this node's advertisements from before its start. Other nodes use them until they
+        are withdrawn."""
         for prefix, annex in advertised(own).items():
             with suppress(RemoteError):
-                self._table.keep_distance(prefix, read_advertisement(prefix, annex).length - 1, now + WITHDRAWN_WITHIN)
+                self._table.restore_distance(
+                    prefix, read_advertisement(prefix, annex).length - 1, now + WITHDRAWN_WITHIN
+                )
 
     def _update_behind(self) -> None:
         reached = self._uplink_works or not self._policy.probed
@@ -180,9 +181,9 @@ class RoutingTable(Scheduled):
         """The path vector for forwarded packets, for inspection."""
         return self._table
 
-    def _touch(self, mesh: str) -> RoutedMesh:
+    def _mark_changed(self, mesh: str) -> RoutedMesh:
         """Mark a mesh as changed, and return it."""
-        self._dirty.add(mesh)
+        self._changed_meshes.add(mesh)
         if mesh not in self._meshes:
             self._meshes[mesh] = RoutedMesh(mesh, self._own, self._verifier)
         return self._meshes[mesh]
@@ -194,12 +195,12 @@ class RoutingTable(Scheduled):
             policy = self._policy.of(mesh, "" if mesh in ambiguous else routed.name)
             if policy != routed.policy:
                 routed.policy = policy
-                self._dirty.add(mesh)
+                self._changed_meshes.add(mesh)
         return [
             m.Alarm(mesh, name_doubled(routed.name, mesh)) for mesh, routed in self._meshes.items() if mesh in ambiguous
         ]
 
-    def _to_check_again(self, schedule: Schedule) -> set[str]:
+    def _meshes_to_recheck(self, schedule: Schedule) -> set[str]:
         """The meshes whose advertisements have to be checked again now, although nothing has come from them."""
         if self._expiry_at is None and any(routed.may_expire for routed in self._meshes.values()):
             self._expiry_at = schedule.now + EXPIRY_EVERY
@@ -213,15 +214,32 @@ class RoutingTable(Scheduled):
 
     # Received advertisements.
 
-    def _receive(self, mesh: str, overlays: frozenset[IPv6Network], now: float) -> list[Message]:
+    def _receive_all(self, now: float) -> list[Message]:
+        """Check the advertisements in the meshes that have changed."""
+        overlays = frozenset(map(overlay_prefix, self._meshes))
+        if overlays != self._overlays:
+            # No route may cover an own mesh, so joining or leaving one affects all others.
+            self._overlays = overlays
+            self._changed_meshes |= self._meshes.keys()
+        out: list[Message] = []
+        for mesh in sorted(self._changed_meshes & self._meshes.keys()):
+            out += self._receive(mesh, now)
+        if any(routed.received.proofs_changed for routed in self._meshes.values()):
+            for routed in self._meshes.values():
+                routed.received.proofs_changed = False
+                # Advertisements that are passed on may need the new certificates.
+                routed.must_publish = True
+        return out
+
+    def _receive(self, mesh: str, now: float) -> list[Message]:
         routed = self._meshes[mesh]
         if not routed.is_member:
             return []
-        routed.part = part_of(routed.received.members[self._own].address)
-        self._table.join(mesh, routed.part, routed.policy.bridge)
-        routed.update_statics(self._wall())
+        routed.position = part_of(routed.received.members[self._own].address)
+        self._table.join(mesh, routed.position, routed.policy.bridge)
+        routed.update_static_clients(self._wall())
         routed.update_ipv4(reached(self._policy.shares, self._lost), self._policy.ipv4, now)
-        changed = routed.received.update(routed.policy, overlays, self._grant, self._wall(), now)
+        changed = routed.received.update(routed.policy, self._overlays, self._grant, self._wall(), now)
         for node, advertisements in changed.items():
             self._table.receive(mesh, node, advertisements)
             if routed.own_table is not None:
@@ -242,20 +260,20 @@ class RoutingTable(Scheduled):
     def _bridge_problem(self, apart: str, bridged: str) -> Problem:
         return bridged_around(self._meshes[apart].name, self._meshes[bridged].name)
 
-    def _keep_own_tables(self) -> None:
+    def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
-        joined = [routed for routed in self._meshes.values() if routed.part is not None]
+        joined = [routed for routed in self._meshes.values() if routed.position is not None]
         for routed in joined:
-            routed.keep_own_table(self._behind, has_other_addresses=len(joined) > 1)
+            routed.update_own_table(self._behind, has_other_addresses=len(joined) > 1)
 
     # Routes and own advertisements.
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
         """Update the routes to these prefixes, and the advertisements for them."""
         for prefix in sorted(changed):
-            routes = chosen_routes(self._own, prefix, self._table.chosen(prefix), self._policy.shard_bits)
+            routes = self._table.next_hops(prefix, self._policy.shard_bits)
             for mesh, routed in self._meshes.items():
-                if routed.part is None:
+                if routed.position is None:
                     continue
                 routed.set_routes(prefix, tuple(route for via, route in routes if via == mesh))
                 self._update_advertisement(routed, prefix)
@@ -263,7 +281,7 @@ class RoutingTable(Scheduled):
     def _update_advertisement(self, routed: RoutedMesh, prefix: IPv6Network) -> None:
         advertisement = self._table.advertisement(routed.id, prefix)
         if advertisement is None:
-            routed.refused.pop(prefix, None)
+            routed.refused.discard(prefix)
         elif routed.may_advertise(advertisement):
             advertisement = self._with_names(advertisement, routed)
         else:
@@ -298,11 +316,11 @@ class RoutingTable(Scheduled):
         """Publish new advertisements after the interfaces have got the routes, because other nodes use an advertised
         route at once. Withdrawals do not wait."""
         routed = self._meshes[mesh]
-        if routed.part is None:
+        if routed.position is None:
             return []
         unsent = self._unsent_routes() if routed.unpublished else frozenset()
         ready = [prefix for prefix in routed.unpublished if prefix not in unsent or prefix not in routed.advertisements]
-        if (routed.is_published and not ready) or not self._may_publish(routed, schedule):
+        if not (ready or routed.must_publish) or not self._may_publish(routed, schedule):
             return []
         self._version += 1
         advertisements = routed.publish(ready)
@@ -350,8 +368,9 @@ class RoutingTable(Scheduled):
         return [m.RouteProblems(mesh, self._version, problems)]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
+        """Whether all meshes have started, or `GRACE` is over."""
         assert routed.started_at is not None
-        starting = any(each.part is None for each in self._meshes.values())
+        starting = any(each.position is None for each in self._meshes.values())
         return not starting or schedule.is_due(routed.started_at + GRACE)
 
 
@@ -363,9 +382,9 @@ def _ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str])
 
 
 def _bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
-    """The pairs of meshes that other nodes bridge, but this node does not. The first is the one that it keeps apart.
-    When packets of both pass through this node, it cannot distinguish them."""
-    joined = [mesh for mesh in meshes if mesh.part is not None]
+    """The pairs of meshes that other nodes bridge, but this node does not: a mesh that it keeps apart, and one that it
+    bridges. This node cannot tell their packets apart when both pass through it."""
+    joined = [mesh for mesh in meshes if mesh.position is not None]
     apart = {mesh.id for mesh in joined if not mesh.policy.bridge}
     bridged = [mesh for mesh in joined if mesh.policy.bridge]
     if not apart or len(bridged) < 2:

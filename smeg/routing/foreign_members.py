@@ -1,7 +1,7 @@
 """Verifies members of meshes to which this node does not belong, by certificates that a bridge has published.
 
 The certificates lead back to the mesh's root key, whose hash is the mesh's id. So no other node has to be asked. But
-this node does not learn whether a member has been evicted since. That is limited by the expiry of the certificate.
+this node does not learn whether a member has been evicted since. It believes a certificate until it expires.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ class _Proof:
 
     __slots__ = ("__weakref__", "certified_nodes", "chain")
 
-    def __init__(self, mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> None:
+    def __init__(self, mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> None:
         self.chain = Chain(mesh, verifier)
         self.certified_nodes: dict[NodeKey, CertifiedNode] = {}
-        for key, certificate in advertised.items():
+        for key, certificate in published.items():
             if isinstance(certificate, Countersignature | NodeCertificate):
-                self._establish(key, advertised)
+                self._verify_chain(key, published)
 
-    def _establish(self, key: bytes, advertised: Mapping[bytes, Certificate]) -> None:
+    def _verify_chain(self, key: bytes, published: Mapping[bytes, Certificate]) -> None:
         try:
-            certified = self.chain.establish(key, advertised)
+            certified = self.chain.establish(key, published)
         except RemoteError:
             # This certificate alone proves nothing, or an issuer is missing. The other certificates may still prove
             # something.
@@ -53,7 +53,7 @@ class ForeignMembers:
 
     def __init__(self, certificates: Iterable[bytes], verifier: Verifier) -> None:
         self._proofs = {
-            mesh: _prove(mesh, advertised, verifier) for mesh, advertised in _by_mesh(certificates, verifier).items()
+            mesh: _prove(mesh, published, verifier) for mesh, published in _by_mesh(certificates, verifier).items()
         }
 
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
@@ -65,10 +65,9 @@ class ForeignMembers:
     def certificates(self, mesh: str, node: NodeKey) -> tuple[bytes, ...]:
         """The certificates that prove the membership of a node, issuers first."""
         proof = self._proofs.get(mesh)
-        certified = proof.certified_nodes.get(node) if proof is not None else None
-        return (
-            tuple(proof.chain.ancestry([certified.credential])) if proof is not None and certified is not None else ()
-        )
+        if proof is None or node not in proof.certified_nodes:
+            return ()
+        return tuple(proof.chain.ancestry([proof.certified_nodes[node].credential]))
 
     def next_expiry(self, wall: int) -> int | None:
         """When the next certificate expires after `wall`, in seconds since 1970."""
@@ -76,11 +75,11 @@ class ForeignMembers:
         return min((certified.expires for certified in certified_nodes if certified.expires > wall), default=None)
 
 
-def _prove(mesh: str, advertised: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:
-    name = mesh, frozenset(advertised)
+def _prove(mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:
+    name = mesh, frozenset(published)
     found = _proofs.get(name)
     if found is None:
-        found = _proofs[name] = _Proof(mesh, advertised, verifier)
+        found = _proofs[name] = _Proof(mesh, published, verifier)
     return found
 
 

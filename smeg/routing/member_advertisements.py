@@ -2,14 +2,13 @@
 
 Each advertisement is read, and its signatures are verified, only once. When something changes, only look-ups are needed
 to find out whether its hops are proven and its prefix is allowed. If a member changes its advertisements all the time,
-they are checked less and less often; until then the earlier ones count. Equal advertisements and certificates are the
-same object for all members, meshes and simulated nodes of a process.
+they are checked less and less often; until then the earlier ones count. The simulator's nodes share the verified
+advertisements, which saves most of their memory and time.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from hashlib import blake2b
 from ipaddress import IPv6Network
 from weakref import WeakValueDictionary
 
@@ -32,21 +31,19 @@ WIDEST = 8
 """The length of the widest prefix that is allowed apart from the default route. Otherwise two halves of the address
 space could be a hidden default route."""
 CHECK_RATE = 128 * 1024.0
+"""bytes of one member's annexes that are verified per second."""
 CHECK_BURST = 16 * 1024 * 1024.0
-"""bytes of one member's annexes that are verified: per second, and at once after a pause. The latter is twice as much
-as a member can publish."""
+"""bytes that are verified after a pause: twice as much as a member can publish."""
 ANNEX_COST = 16
 """bytes that count for each annex, even if it has not changed."""
 CERTIFICATE_SHARE = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
-GrantHere = Callable[[str, NodeKey], Grant | None]
+OwnGrant = Callable[[str, NodeKey], Grant | None]
 """Returns the permissions of a member of one of this node's own meshes."""
-_Read = Advertisement | RemoteError
+_Verified = Advertisement | RemoteError
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
 """By mesh, author, label and body. These advertisements are complete, and every hop is signed."""
-_foreign_proofs: WeakValueDictionary[bytes, ForeignMembers] = WeakValueDictionary()
-"""By the hash of all certificates."""
 
 
 class MemberAdvertisements:
@@ -61,7 +58,7 @@ class MemberAdvertisements:
         """The member's certificate, the prefixes of the own meshes, and the time (seconds since 1970) at the last
         check."""
         self._certificates: tuple[bytes, ...] = ()
-        self._read: dict[str, _Read] = {}
+        self._read: dict[str, _Verified] = {}
         """The advertisement in each annex, by label."""
         self._valid: dict[str, Advertisement] = {}
         """The valid ones, by label. There is only one for each prefix, because the prefix in a label has to be in its
@@ -85,20 +82,21 @@ class MemberAdvertisements:
         member: Member,
         annexes: Mapping[str, Annex],
         overlays: frozenset[IPv6Network],
-        own_grant: GrantHere,
+        own_grant: OwnGrant,
         wall: int,
         now: float,
     ) -> Problem | None:
         """Check the advertisements with everything that is known now. `overlays` are the prefixes of all own meshes.
         Each problem is returned only once."""
         self.check_at = None
-        fresh = annexes is not self._annexes
-        if fresh and not self._allowance.holds(now):
-            self.check_at, fresh = now + self._allowance.wait(), False
-        if not fresh and self._is_current(member.certified, overlays, wall):
+        has_new_annexes = annexes is not self._annexes
+        if has_new_annexes and not self._allowance.holds(now):
+            self.check_at = now + self._allowance.wait()
+            has_new_annexes = False
+        if not has_new_annexes and self._is_current(member.certified, overlays, wall):
             return None
         changed = set[str]()
-        if fresh:
+        if has_new_annexes:
             cost, changed = self._read_changes(annexes)
             self._allowance.spend(now, cost)
         if self._is_current(member.certified, overlays, wall):
@@ -131,7 +129,8 @@ class MemberAdvertisements:
                 if not set(self._certificates) <= set(published):
                     # One of the missing certificates may have proven an advertisement.
                     self._checked = None
-                self._certificates, self.foreign_proofs = published, _prove(published, self._verifier)
+                self._certificates = published
+                self.foreign_proofs = ForeignMembers(published, self._verifier)
                 cost += sum(map(len, published)) // CERTIFICATE_SHARE
         for label in sorted(changed):
             prefix, annex = advertised_prefix(label), annexes.get(label)
@@ -142,7 +141,7 @@ class MemberAdvertisements:
                 self._read[label] = self._verify(prefix, annex)
         return cost, changed
 
-    def _verify(self, prefix: IPv6Network, annex: Annex) -> _Read:
+    def _verify(self, prefix: IPv6Network, annex: Annex) -> _Verified:
         name = (self._into, self._node, annex.label, annex.body)
         found = _advertisements.get(name)
         if found is None:
@@ -155,7 +154,7 @@ class MemberAdvertisements:
         return found
 
     def _validate(
-        self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], own_grant: GrantHere, wall: int
+        self, labels: Iterable[str], member: Member, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int
     ) -> Problem | None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
@@ -185,20 +184,12 @@ class MemberAdvertisements:
 
     def _problem(self, member: Member, refused: list[str]) -> Problem:
         """One problem for all rejected advertisements, because a member may have a thousand of them."""
-        first, more = refused[0], len(refused) - 1
-        others = f", and {more} others" if more else ""
-        who = f"{member.record.name} ({node_id(self._node)[:8]})"
-        what = f"{who} advertises {advertised_prefix(first)}, which this node rejects"
+        first, *more = refused
+        others = f", and {len(more)} others" if more else ""
+        author = f"{member.record.name} ({node_id(self._node)[:8]})"
+        what = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
         hint = "an admin can allow it with `smeg-cli grant`, or evict that node"
         return Problem("route-refused", f"{what}: {self._refused[first]}{others}", hint)
-
-
-def _prove(published: tuple[bytes, ...], verifier: Verifier) -> ForeignMembers:
-    digest = blake2b(b"".join(blake2b(raw, digest_size=32).digest() for raw in published), digest_size=32).digest()
-    found = _foreign_proofs.get(digest)
-    if found is None:
-        found = _foreign_proofs[digest] = ForeignMembers(published, verifier)
-    return found
 
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:

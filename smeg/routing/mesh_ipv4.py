@@ -16,7 +16,7 @@ from smeg.model import ipv4, shares
 from smeg.model.members import Members, Ranks
 from smeg.model.shares import Share
 
-RESTART = 3.0
+TAKEOVER_DELAY = 3.0
 """seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
 quicker, and then no connection is reset."""
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
@@ -60,22 +60,26 @@ class MeshIpv4:
         needed: bool,
         now: float,
     ) -> tuple[bool, bool]:
-        """`wanted` are the networks that this node is to share now. `needed`: it needs an address in any case. Returns
-        whether its annexes have to change, and whether the routes have."""
-        own, routed = (self.number, self.shares), (self._network, self._numbers, self._gateways)
+        """Choose this node's address and ranges, and the gateway to each shared network.
+
+        `wanted` are the networks that this node is to share now. `needed`: it needs an address in any case. Returns
+        whether its annexes have changed, and whether the routes have changed."""
+        own_before = self.number, self.shares
+        routes_before = self._network, self._numbers, self._gateways
         self._network = mesh.network
         shared = self._choose_ranges(members, annexes, wanted)
         if needed or mesh.for_all or self.shares or shares.is_ipv4_wanted(members, annexes):
             self._choose_number(members, annexes)
         else:
-            self.number, self._numbers = 0, {}
-        takeovers = {node: since + RESTART for node, since in self._down_since.items() if node in shared}
+            self.number = 0
+            self._numbers = {}
+        takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
         self.next_takeover = min((at for at in takeovers.values() if at > now), default=None)
         self._gateways = shares.routes(
             mesh.network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
         )
-        return own != (self.number, self.shares), routed != (self._network, self._numbers, self._gateways)
+        return own_before != (self.number, self.shares), routes_before != (self._network, self._numbers, self._gateways)
 
     def _choose_ranges(
         self, members: Members, annexes: Annexes, wanted: Collection[Share]
@@ -92,11 +96,13 @@ class MeshIpv4:
 
     def _choose_number(self, members: Members, annexes: Annexes) -> None:
         if self._ranks is not members.ranks or self._annexes is not annexes:
-            self._ranks, self._annexes = members.ranks, annexes
+            self._ranks = members.ranks
+            self._annexes = annexes
             self._published = ipv4.numbers(members, annexes)
         numbers = dict(self._published)
         held = numbers.pop(self._own, 0) or self.number
-        self.number, self._numbers = ipv4.choose(self._own, held, numbers.values()), numbers
+        self.number = ipv4.choose(self._own, held, numbers.values())
+        self._numbers = numbers
 
     @property
     def address(self) -> IPv4Interface | None:

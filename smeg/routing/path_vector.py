@@ -27,14 +27,29 @@ from math import inf
 
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
 from smeg.model.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
-from smeg.model.load_sharing import OVERLAY_BITS, PARTS, WHOLE, bridge_cost, link_costs, tie_breaker
+from smeg.model.load_sharing import (
+    DEFAULT,
+    OVERLAY_BITS,
+    PARTS,
+    WHOLE,
+    bridge_cost,
+    link_costs,
+    prefixes,
+    rendezvous,
+    shards,
+    tie_breaker,
+)
 from smeg.schedule import Schedule
 
 HOLD = 1.0
 """seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
 thousands."""
-NO_LINKS = (0,) * PARTS
+GLOBAL_UNICAST = IPv6Network("2000::/3")
+"""The prefix that is split among exits instead of the default route. The rest of the address space carries no traffic
+(RFC 4291, section 2.4)."""
+_NO_COSTS = (0,) * PARTS
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,10 +84,13 @@ class _OwnMesh:
 
 @dataclass(slots=True)
 class _State:
+    """This node's route to one prefix."""
+
     distance: int | None = None
     """None while there is no route."""
     chosen: tuple[CandidateRoute, ...] = ()
     held_until: float | None = None
+    """Until when no route is used, because only longer ones are left."""
     old_until: float = 0.0
     """Until when an advertisement from before the start of this node may still be in use."""
 
@@ -91,7 +109,7 @@ class PathVector:
         self._dirty: set[IPv6Network] = set()
         self._topology_changed = False
         """Whether the own meshes, or the prefixes behind this node, have changed since the last `settle`."""
-        self._lost: set[IPv6Network] = set()
+        self._formerly_own: set[IPv6Network] = set()
         """Prefixes that belonged to an own mesh or were behind this node before."""
 
     # Input.
@@ -102,7 +120,8 @@ class PathVector:
         if own_mesh is None:
             self._meshes[mesh] = _OwnMesh(position, bridged)
         elif (own_mesh.position, own_mesh.bridged) != (position, bridged):
-            own_mesh.position, own_mesh.bridged = position, bridged
+            own_mesh.position = position
+            own_mesh.bridged = bridged
         else:
             return
         self._update_overlays()
@@ -111,19 +130,22 @@ class PathVector:
         own_mesh = self._meshes.pop(mesh, None)
         if own_mesh is not None:
             self._dirty |= {prefix for advertisements in own_mesh.advertisements.values() for prefix in advertisements}
-            self._lost.add(overlay_prefix(mesh))
+            self._formerly_own.add(overlay_prefix(mesh))
             self._update_overlays()
 
     def set_behind(self, behind: Iterable[IPv6Network]) -> None:
         """Set the prefixes behind this node."""
         before, self._behind = self._behind, frozenset(behind)
         if before != self._behind:
-            self._lost |= before
+            self._formerly_own |= before
             self._topology_changed = True
 
     def set_weight(self, weight: int) -> None:
-        """Set the weight of this node. All routes and advertisements are made again, even if the weight is the same."""
         self._weight = weight
+        self.recompute_all()
+
+    def recompute_all(self) -> None:
+        """Make the next `settle` return all prefixes."""
         self._topology_changed = True
 
     def _update_overlays(self) -> None:
@@ -140,9 +162,9 @@ class PathVector:
             own_mesh.advertisements.pop(node, None)
         self._dirty |= {p for p in before.keys() | advertisements.keys() if before.get(p) is not advertisements.get(p)}
 
-    def keep_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
-        """An advertisement from before the start of this node is valid until then. Other nodes use it, so this node has
-        to keep to its distance."""
+    def restore_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
+        """Take over the distance of an advertisement from before the start of this node. Other nodes may use that
+        advertisement until then."""
         state = self._states.setdefault(prefix, _State())
         state.distance = distance if state.distance is None else min(distance, state.distance)
         state.old_until = until
@@ -155,9 +177,9 @@ class PathVector:
         advertisements may have changed."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
         if self._topology_changed:
-            due |= self._advertised() | self._states.keys() | self._lost
+            due |= self._advertised_prefixes() | self._states.keys() | self._formerly_own
         changed: set[IPv6Network] = set()
-        for prefix in sorted(self._dirty | due | self._within(self._dirty)):
+        for prefix in sorted(self._dirty | due | self._advertised_inside(self._dirty)):
             state = self._states.setdefault(prefix, _State())
             before = state.chosen
             self._choose(prefix, state, schedule)
@@ -166,9 +188,9 @@ class PathVector:
             if not state.chosen and state.held_until is None:
                 del self._states[prefix]
         if self._topology_changed:
-            changed |= due | self._overlays.keys() | self._behind | self._lost
+            changed |= due | self._overlays.keys() | self._behind | self._formerly_own
         self._dirty.clear()
-        self._lost.clear()
+        self._formerly_own.clear()
         self._topology_changed = False
         return changed
 
@@ -182,14 +204,16 @@ class PathVector:
             if not schedule.is_due(state.held_until):
                 state.chosen = ()
                 return
-        state.distance, state.held_until = shortest, None
-        state.chosen = self._share([candidate for candidate in found if len(candidate.route.hops) == shortest])
+        state.distance = shortest
+        state.held_until = None
+        state.chosen = self._split_load([candidate for candidate in found if len(candidate.route.hops) == shortest])
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
         if prefix in self._behind or prefix in self._overlays:
             return []
-        meshes, advertisements = self._meshes, self._advertisements(prefix)
+        meshes = self._meshes
+        advertisements = self._advertisements(prefix)
         if self._is_transit() and any(meshes[mesh].bridged for mesh, _ in advertisements):
             # Packets that others send through this node may only pass between the meshes that it bridges.
             advertisements = [(mesh, advertisement) for mesh, advertisement in advertisements if meshes[mesh].bridged]
@@ -203,8 +227,8 @@ class PathVector:
         ]
 
     def _is_within_a_mesh(self, prefix: IPv6Network) -> bool:
-        """Whether a prefix lies in that of a mesh to which there is a proven route. Then nobody can have it behind
-        itself."""
+        """Whether a prefix lies inside a mesh to which there is a proven route. Then no node can claim it as a network
+        behind itself."""
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)
@@ -219,15 +243,15 @@ class PathVector:
             if (advertisement := advertised.get(prefix)) is not None
         ]
 
-    def _within(self, overlays: Iterable[IPv6Network]) -> set[IPv6Network]:
-        """The advertised prefixes that lie inside these."""
+    def _advertised_inside(self, overlays: Iterable[IPv6Network]) -> set[IPv6Network]:
+        """The advertised prefixes that lie inside any mesh prefix among `overlays`."""
         mesh_prefixes = {prefix for prefix in overlays if prefix.prefixlen == OVERLAY_BITS}
         if not mesh_prefixes:
             return set()
-        longer = (prefix for prefix in self._advertised() if prefix.prefixlen > OVERLAY_BITS)
+        longer = (prefix for prefix in self._advertised_prefixes() if prefix.prefixlen > OVERLAY_BITS)
         return {prefix for prefix in longer if prefix.supernet(new_prefix=OVERLAY_BITS) in mesh_prefixes}
 
-    def _advertised(self) -> set[IPv6Network]:
+    def _advertised_prefixes(self) -> set[IPv6Network]:
         by_member = (each for own_mesh in self._meshes.values() for each in own_mesh.advertisements.values())
         return {prefix for advertisements in by_member for prefix in advertisements}
 
@@ -235,7 +259,7 @@ class PathVector:
         """Whether other nodes may send packets to each other through this node."""
         return sum(own_mesh.bridged for own_mesh in self._meshes.values()) > 1
 
-    def _share(self, found: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
+    def _split_load(self, found: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
         """For each part of a prefix, the cheapest of these equally long routes."""
         if len(found) <= 1:
             return tuple(found)
@@ -243,19 +267,19 @@ class PathVector:
             return tuple(sorted(found, key=lambda candidate: (candidate.mesh, candidate.via)))
         costs = [self._costs(candidate) for candidate in found]
         masks: dict[int, int] = {}
-        for part, advertised in enumerate(zip(*costs, strict=True)):
-            best = min(range(len(found)), key=advertised.__getitem__)
+        for part, costs_of_part in enumerate(zip(*costs, strict=True)):
+            best = costs_of_part.index(min(costs_of_part))
             if found[best].route.mask >> part & 1:
                 masks[best] = masks.get(best, 0) | 1 << part
-        chosen = [replace(found[best], mask=mask) for best, mask in masks.items()]
-        return tuple(sorted(chosen, key=lambda one: one.mask & -one.mask))
+        return tuple(replace(found[best], mask=mask) for best, mask in masks.items())
 
     def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
         """The cost of a route from here to each part of a prefix, infinite for the parts that it does not reach. Both
         ends of a route compute the same cost."""
         route = candidate.route
-        first, tie_breakers = route.hops[0], sum(tie_breaker(hop.node) for hop in route.hops)
-        ends = link_costs(first.mesh, first.near) if first.mesh else NO_LINKS
+        first = route.hops[0]
+        tie_breakers = sum(tie_breaker(hop.node) for hop in route.hops)
+        ends = link_costs(first.mesh, first.near) if first.mesh else _NO_COSTS
         beyond = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
         beyond += link_costs(candidate.mesh, route.hops[-1].far)[self._meshes[candidate.mesh].position]
         # The weight of a node with the prefix behind itself does not count, because the other end does not know it.
@@ -266,13 +290,29 @@ class PathVector:
 
     def prefixes(self) -> list[IPv6Network]:
         """All advertised prefixes, sorted."""
-        return sorted(self._advertised())
+        return sorted(self._advertised_prefixes())
 
     def chosen(self, prefix: IPv6Network) -> tuple[CandidateRoute, ...]:
         """The routes to a prefix that are used; none if it cannot be reached. Each part of the prefix has only one
-        route, except if several exits lead to it. Then the caller chooses one of them."""
+        route, except if several exits lead to it. Then `next_hops` chooses among them."""
         state = self._states.get(prefix)
         return state.chosen if state is not None else ()
+
+    def next_hops(self, prefix: IPv6Network, shard_bits: int) -> list[tuple[str, Route]]:
+        """The chosen routes as interfaces need them: only the next member, each with its mesh. If several members have
+        the prefix behind them, it is split into `2**shard_bits` parts, and rendezvous hashing chooses for each."""
+        chosen = self.chosen(prefix)
+        if not chosen:
+            return []
+        leads_into_mesh = bool(chosen[0].route.hops[0].mesh)
+        if leads_into_mesh:
+            return [(each.mesh, Route(part, each.via, True)) for each in chosen for part in prefixes(prefix, each.mask)]
+        if len(chosen) == 1:
+            return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
+        meshes = {each.via: each.mesh for each in chosen}
+        weights = {each.via: each.route.hops[0].weight for each in chosen}
+        gateways = {part: rendezvous(self._own, part, weights) for part in _split(prefix, shard_bits)}
+        return [(meshes[via], Route(part, via)) for part, via in gateways.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
         """This node's own advertisement for a prefix in one of its meshes."""
@@ -283,8 +323,9 @@ class PathVector:
             return None
         towards = self._overlays.get(prefix)
         if towards is not None:
-            beyond = towards != mesh and self._meshes[towards].bridged
-            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, WHOLE),)),)) if beyond else None
+            if towards == mesh or not self._meshes[towards].bridged:
+                return None
+            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, WHOLE),)),))
         routes = tuple(
             AdvertisedRoute((*each.route.hops, self._hop(each.mesh, own_mesh, each.mask)))
             for each in self.chosen(prefix)
@@ -295,3 +336,9 @@ class PathVector:
 
     def _hop(self, towards: str, into: _OwnMesh, mask: int) -> Hop:
         return Hop(towards, self._own, self._meshes[towards].position, into.position, self._weight, mask)
+
+
+def _split(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
+    if not bits:
+        return [prefix]
+    return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT else shards(prefix, bits)

@@ -3,9 +3,8 @@
 An advertisement counts if its author is a live member, every hop is signed and proven (`member_advertisements`), and
 the user's filter accepts it.
 
-A node that was away may still advertise outdated routes over other bridges. The real routes may have become longer, and
-may now lead through nodes that would use this one. So these routes count only after the node has had time to withdraw
-them.
+A node that comes back may still advertise outdated routes over other bridges, which could now form a loop. So these
+routes count only after the node has had time to withdraw them.
 
 Only nodes that advertise something are checked, so a change among thousands of members costs little.
 """
@@ -25,7 +24,7 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.members import Members
 from smeg.model.route_policy import MeshPolicy
 from smeg.routing.advertisement_labels import is_for_routes
-from smeg.routing.member_advertisements import GrantHere, MemberAdvertisements
+from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant
 
 AFTER_START = 3.0
 """seconds after its start before a node updates the advertisements that it made earlier."""
@@ -64,7 +63,7 @@ class ReceivedAdvertisements:
         self.pruned = pruned
 
     def update(
-        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: GrantHere, wall: int, now: float
+        self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int, now: float
     ) -> dict[NodeKey, Advertisements]:
         """The advertisements of each member for which they have changed. `overlays` are the prefixes of all own
         meshes."""
@@ -118,7 +117,7 @@ class ReceivedAdvertisements:
         node: NodeKey,
         policy: MeshPolicy,
         overlays: frozenset[IPv6Network],
-        own_grant: GrantHere,
+        own_grant: OwnGrant,
         wall: int,
         now: float,
     ) -> Advertisements:
@@ -129,10 +128,12 @@ class ReceivedAdvertisements:
         verified = self._verified.get(node)
         if verified is None:
             verified = self._verified[node] = MemberAdvertisements(self._mesh, node, self._verifier)
-        proven = verified.foreign_proofs
+        proofs_before = verified.foreign_proofs
         problem = verified.check(member, annexes, overlays, own_grant, wall, now)
-        self.problems += [problem] if problem is not None else []
-        self.proofs_changed |= verified.foreign_proofs is not proven
+        if problem is not None:
+            self.problems.append(problem)
+        if verified.foreign_proofs is not proofs_before:
+            self.proofs_changed = True
         if node in self.pruned:
             return {}
         advertisements = _filtered(verified.advertisements, node, policy)

@@ -19,7 +19,6 @@ from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy
 from smeg.model.shares import Share
 from smeg.model.static_clients import static_clients
-from smeg.routing.chosen_routes import chosen_routes
 from smeg.routing.mesh_ipv4 import MeshIpv4
 from smeg.routing.path_vector import PathVector
 from smeg.routing.problems import advertise_refused
@@ -42,31 +41,33 @@ class RoutedMesh:
         self.policy = MeshPolicy()
         self.started_at: float | None = None
         self.name = ""
-        self.part: int | None = None
-        """The part of the mesh's prefix that has this node's address; None until it takes part in routing."""
+        self.position: int | None = None
+        """The part of the mesh's prefix that has this node's address; None until the node takes part in routing."""
         self.own_table: PathVector | None = None
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
         self.advertisements: dict[IPv6Network, Advertisement] = {}
         self.own_certificates: tuple[bytes, ...] = ()
-        self.knows_old_advertisements = False
+        self.has_restored_distances = False
         self.published: dict[IPv6Network, Advertisement] = {}
         """The advertisements as they were published last."""
         self.unpublished: set[IPv6Network] = set()
         """Prefixes whose advertisements have changed since then."""
-        self.is_published = False
-        """Whether the advertisements were published after the last change of the certificates for them."""
-        self.refused: dict[IPv6Network, bool] = {}
-        """Prefixes behind this node that its certificate does not allow, and whether the alarm was sent."""
+        self.must_publish = True
+        """Whether to publish although no advertisement has changed: at first, or for new certificates or IPv4."""
+        self.refused: set[IPv6Network] = set()
+        """Prefixes behind this node that its certificate does not allow."""
+        self._alarmed: set[IPv6Network] = set()
+        """The refused prefixes for which an alarm was sent."""
         self.problems: tuple[Problem, ...] = ()
         """The problems that were reported last."""
-        self._statics: Routes = {}
+        self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
         self.ipv4 = MeshIpv4(mesh, own)
         self.ipv4_network = network_of(mesh)
         self._routes: Routes = {}
         self._own_routes: Routes = {}
-        self._routes_sent = False
-        """Whether the interface has got all changes of the routes."""
+        self._routes_changed = True
+        """Whether any routes have changed since the last `RoutesChanged`."""
         self.unsent_routes: set[IPv6Network] = set()
         """Prefixes whose routes for forwarded packets the interface has not got yet."""
         self._next_routes_at = 0.0
@@ -84,23 +85,26 @@ class RoutedMesh:
         member = self.received.members.get(node)
         return member.certified.grant if member is not None else None
 
-    def update_statics(self, wall: int) -> None:
+    def update_static_clients(self, wall: int) -> None:
         """Update the routes to static clients, which are listed in annexes."""
         found = static_clients(self.id, self.received.members, self.received.annexes, wall)
-        statics: Routes = {
+        routes: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
             for address, (via, _) in found.items()
             if via != self._own
         }
-        if statics != self._statics:
-            self._statics, self._routes_sent = statics, False
+        if routes != self._static_client_routes:
+            self._static_client_routes = routes
+            self._routes_changed = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, now: float) -> None:
         """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
         members, annexes, pruned = self.received.members, self.received.annexes, self.received.pruned
         own_changed, routes_changed = self.ipv4.update(self.ipv4_network, members, annexes, pruned, wanted, needed, now)
-        self.is_published &= not own_changed
-        self._routes_sent &= not (own_changed or routes_changed)
+        if own_changed:
+            self.must_publish = True
+        if own_changed or routes_changed:
+            self._routes_changed = True
 
     def _exits(self) -> list[NodeKey]:
         """The exits that this node uses for IPv4. It uses none if it is one itself."""
@@ -115,59 +119,64 @@ class RoutedMesh:
     @property
     def may_expire(self) -> bool:
         """Whether routes depend on certificates that may expire."""
-        return self.received.may_expire or bool(self._statics)
+        return self.received.may_expire or bool(self._static_client_routes)
 
-    def keep_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
+    def update_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
-        assert self.part is not None
+        assert self.position is not None
         if not has_other_addresses:
             self.own_table = None
-            self._routes_sent &= not self._own_routes
-            self._own_routes.clear()
+            if self._own_routes:
+                self._own_routes.clear()
+                self._routes_changed = True
             return
         if self.own_table is None:
             self.own_table = PathVector(self._own, behind)
-            self.own_table.join(self.id, self.part, bridged=False)
+            self.own_table.join(self.id, self.position, bridged=False)
             for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
                 self.own_table.receive(self.id, node, advertisements)
-        self.own_table.join(self.id, self.part, bridged=False)
+        self.own_table.join(self.id, self.position, bridged=False)
 
     # Routes and own advertisements.
 
     def set_routes(self, prefix: IPv6Network, chosen: tuple[Route, ...]) -> None:
         """Set the routes to a prefix. There are none if `chosen` is empty."""
-        if _set(self._routes, prefix, chosen):
-            self._routes_sent = False
+        if _set_routes(self._routes, prefix, chosen):
+            self._routes_changed = True
             self.unsent_routes.add(prefix)
 
-    def settle(self, schedule: Schedule, shard_bits: int) -> None:
+    def update_own_routes(self, schedule: Schedule, shard_bits: int) -> None:
         """Update the routes for packets from this node's own address."""
         if self.own_table is None:
             return
         for prefix in sorted(self.own_table.settle(schedule)):
-            routes = chosen_routes(self._own, prefix, self.own_table.chosen(prefix), shard_bits)
-            found = tuple(route for _, route in routes if route.via != self._own)
-            self._routes_sent &= not _set(self._own_routes, prefix, found if prefix != DEFAULT else ())
+            next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
+            routes = tuple(route for _, route in next_hops if route.via != self._own)
+            if _set_routes(self._own_routes, prefix, routes):
+                self._routes_changed = True
 
     def may_advertise(self, advertisement: Advertisement) -> bool:
         """Whether the user's filter and this node's certificate allow it. Updates `refused`."""
-        prefix, first = advertisement.prefix, advertisement.routes[0].hops[0]
+        prefix = advertisement.prefix
+        first = advertisement.routes[0].hops[0]
         is_behind = not first.mesh and first.node == self._own
-        # A default route from another member is only for this node. Others choose their exits themselves.
-        if not (is_behind if prefix == DEFAULT else self.policy.exports.passes(prefix)):
+        if prefix == DEFAULT and not is_behind:
+            # A default route from another member is only for this node. Others choose their exits themselves.
+            return False
+        if prefix != DEFAULT and not self.policy.exports.passes(prefix):
             return False
         granted = self.grant(self._own)
         allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))
         if is_behind and not allowed:
-            self.refused.setdefault(prefix, False)
+            self.refused.add(prefix)
         else:
-            self.refused.pop(prefix, None)
+            self.refused.discard(prefix)
         return allowed
 
     def alarms(self) -> list[m.Alarm]:
         """An alarm for each prefix that was refused since the last call."""
-        new = sorted(prefix for prefix, is_reported in self.refused.items() if not is_reported)
-        self.refused = dict.fromkeys(self.refused, True)
+        new = sorted(self.refused - self._alarmed)
+        self._alarmed = set(self.refused)
         return [m.Alarm(self.id, advertise_refused(prefix)) for prefix in new]
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
@@ -175,8 +184,9 @@ class RoutedMesh:
         if advertisement == self.advertisements.get(prefix):
             return
         self.unpublished.add(prefix)
-        # Whether this node is an exit decides about the IPv4 routes.
-        self._routes_sent &= prefix != DEFAULT
+        if prefix == DEFAULT:
+            # An exit has no IPv4 route to another exit.
+            self._routes_changed = True
         if advertisement is None:
             del self.advertisements[prefix]
         else:
@@ -187,7 +197,7 @@ class RoutedMesh:
     def publish(self, prefixes: Iterable[IPv6Network]) -> dict[IPv6Network, Advertisement]:
         """All advertisements to publish now. Only those for `prefixes` are updated; the others stay as they were
         published last."""
-        self.is_published = True
+        self.must_publish = False
         for prefix in prefixes:
             advertisement = self.advertisements.get(prefix)
             if advertisement is None:
@@ -197,7 +207,7 @@ class RoutedMesh:
             self.unpublished.discard(prefix)
         return dict(self.published)
 
-    def forget_through(self, mesh: str) -> None:
+    def withdraw_routes_through(self, mesh: str) -> None:
         """This node is no longer in `mesh`. Drop the published advertisements of routes through it."""
         through = [
             prefix
@@ -206,26 +216,27 @@ class RoutedMesh:
         ]
         for prefix in through:
             del self.published[prefix]
-            self.is_published = False
+            self.must_publish = True
 
     def routes_due_at(self) -> float | None:
-        return self._next_routes_at if self.part is not None and not self._routes_sent else None
+        return self._next_routes_at if self.position is not None and self._routes_changed else None
 
     def routes_message(self, version: int, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface."""
-        self._routes_sent, self._next_routes_at = True, now + ROUTES_INTERVAL
+        self._routes_changed = False
+        self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
         differing = {
             prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen
         }
-        routes = _sorted({**self._routes, **self._statics})
+        routes = _flatten({**self._routes, **self._static_client_routes})
         ipv4 = self.ipv4.routes(self._exits())
         return m.RoutesChanged(
-            self.id, version, routes, _sorted(differing), ipv4, self.ipv4.address, self.ipv4.shares, self.ipv4.beyond()
+            self.id, version, routes, _flatten(differing), ipv4, self.ipv4.address, self.ipv4.shares, self.ipv4.beyond()
         )
 
 
-def _set(routes: Routes, prefix: IPv6Network, chosen: tuple[Route, ...]) -> bool:
+def _set_routes(routes: Routes, prefix: IPv6Network, chosen: tuple[Route, ...]) -> bool:
     """Set the routes to a prefix. Returns whether that changes anything."""
     if routes.get(prefix, ()) == chosen:
         return False
@@ -236,5 +247,5 @@ def _set(routes: Routes, prefix: IPv6Network, chosen: tuple[Route, ...]) -> bool
     return True
 
 
-def _sorted(routes: Mapping[IPv6Network, tuple[Route, ...]]) -> tuple[Route, ...]:
+def _flatten(routes: Mapping[IPv6Network, tuple[Route, ...]]) -> tuple[Route, ...]:
     return tuple(sorted((route for chosen in routes.values() for route in chosen), key=lambda route: route.prefix))

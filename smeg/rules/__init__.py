@@ -2,15 +2,22 @@
 
 On the admin's machine, after `smeg-cli rules apply` has sent the text to the daemon:
 
-1. The Control actor checks the text (`request` in `smeg/answers/rules.py`), because it knows the names in all meshes.
-2. For that, `signed_rules.check` parses the YAML (`reading`), finds the id of each name, and runs the file's tests.
-3. `smeg/local/mesh_rules.py` signs the text and these ids as a setting of the mesh. Gossip takes it to all members.
+1. `signed_rules.check` parses the YAML, looks up the id of each name, and runs the file's tests. It is called by
+   `smeg/answers/rules.py`, which knows the names in all meshes.
+2. `smeg/local/mesh_rules.py` signs the text and these ids as the mesh's setting `rules`.
 
-On every member:
+Gossip takes the setting to all members, like any signed document. On each of them:
 
-4. `actors/rules.py` gets the setting in `AuthorityChanged`, and parses the text again.
-5. `access.targets` computes which addresses may reach this host.
-6. `smeg/edges/wireguard/rules_table.py` writes that into nftables.
+3. `actors/rules.py` parses the text again, and `access.targets` computes which addresses may reach which ports here.
+4. `smeg/edges/wireguard/rules_table.py` writes that into nftables. On the member `db`, the rule
+   `{from: ada, to: db, ports: ssh}` becomes a jump for TCP port 22 to a chain that accepts the addresses of `ada`.
 
-`entities` lists the members, phones and networks, `services` has the ports, and `differences` describes a change.
+The files here:
+
+    reading         the YAML text, and its mistakes
+    services        protocols and ports
+    entities        the members, phones and networks that rules can name
+    signed_rules    the text together with the ids of its names
+    access          who reaches what
+    differences     describes a change of the rules in words
 """

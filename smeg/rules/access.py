@@ -1,4 +1,4 @@
-"""Answers who reaches what by the rules of a mesh. Without rules, everybody reaches everything.
+"""Computes which entities reach which others by the rules of a mesh. Without rules, everybody reaches everything.
 
 `Access` answers this for the whole mesh. Its sets of entities are bitmaps: bit number N stands for `entities[N]`.
 
@@ -12,7 +12,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property
-from ipaddress import IPv4Network
 from itertools import product, starmap
 
 from smeg.documents.keys import NodeKey
@@ -163,8 +162,11 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
     @cache
     def addresses(bitmap: int) -> Sources:
         """If all members and phones are among the entities, the networks of the mesh replace their addresses."""
-        wide, remaining = (of_all_hosts, bitmap & ~hosts) if bitmap & hosts == hosts else (frozenset(), bitmap)
-        return wide.union(*(access.entities[index].networks for index in indexes(remaining)))
+        networks: Sources = frozenset()
+        if bitmap & hosts == hosts:
+            networks = of_all_hosts
+            bitmap &= ~hosts
+        return networks.union(*(access.entities[index].networks for index in indexes(bitmap)))
 
     protected = [(index, entity) for index, entity in enumerate(access.entities) if own in entity.via]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
@@ -174,8 +176,8 @@ def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> T
 
 
 def _longest_prefix(entity: Entity) -> int:
-    """-1 for the internet."""
-    return max((network.prefixlen + 96 * isinstance(network, IPv4Network) for network in entity.networks), default=-1)
+    """The length of an entity's narrowest network, as if IPv4 were mapped into IPv6. -1 for the internet."""
+    return max((128 - network.max_prefixlen + network.prefixlen for network in entity.networks), default=-1)
 
 
 def _target(access: Access, index: int, phones: int, addresses: Callable[[int], Sources]) -> Target:
@@ -183,7 +185,9 @@ def _target(access: Access, index: int, phones: int, addresses: Callable[[int], 
     entity = access.entities[index]
     is_self = entity.kind is Kind.MEMBER
     everything = 0
-    sources: defaultdict[Service, int] = defaultdict(int, dict.fromkeys(DNS if is_self else (), phones))
+    sources: defaultdict[Service, int] = defaultdict(int)
+    if is_self:
+        sources.update(dict.fromkeys(DNS, phones))
     for each in access.rules_to(index):
         if each.rule.services == EVERYTHING:
             everything |= each.sources

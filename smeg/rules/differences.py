@@ -1,9 +1,9 @@
-"""Says in words who gains and who loses what if rules change."""
+"""Describes in words which access is gained and lost when the rules change."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from smeg.rules.access import Access, ResolvedRule, indexes
@@ -14,8 +14,6 @@ from smeg.rules.signed_rules import NO_RULES, SignedRules
 
 MAX_RULE_PAIRS = 400
 """With more pairs of old and new rules than this, the changes are listed rule by rule."""
-_Class = tuple[int, list[ResolvedRule], list[ResolvedRule]]
-"""A bitmap of entities, and the old and the new rules that match all of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,95 +31,70 @@ class Change:
 
 def differences(before: SignedRules | None, after: SignedRules | None, entities: Sequence[Entity]) -> list[Change]:
     """The access that entities gain or lose by new rules. None stands for a mesh without rules."""
-    both = before or NO_RULES, after or NO_RULES
-    entities = with_named_networks(entities, both[0].networks() | both[1].networks())
+    old = before or NO_RULES
+    new = after or NO_RULES
     # The bitmaps can only be compared if both use the same list of entities.
-    return _changes(*(Access(each.rules, each.names, entities) for each in both))
+    entities = with_named_networks(entities, old.networks() | new.networks())
+    return sorted(_changes(Access(old.rules, old.names, entities), Access(new.rules, new.names, entities)), key=str)
 
 
-def _changes(before: Access, after: Access) -> list[Change]:
+def _changes(before: Access, after: Access) -> Iterator[Change]:
     if len(before.resolved) * len(after.resolved) > MAX_RULE_PAIRS:
-        return _changed_rules(before, after)
-    found: defaultdict[tuple[Services, Services], defaultdict[int, int]] = defaultdict(lambda: defaultdict(int))
-    for destinations, old, new in _destination_classes(before, after):
-        for sources, by_old, by_new in _source_classes(old, new):
-            was, will = _services(by_old), _services(by_new)
-            is_loopback = sources == destinations and sources.bit_count() == 1
-            if was != will and not is_loopback:
-                found[was, will][destinations] |= sources
-    changes = []
-    for (was, will), pairs in found.items():
+        yield from _changed_rules(before, after)
+        return
+    for (old, new), sources_by_destinations in _changed_access(before, after).items():
+        # Destinations with the same sources are named together.
         merged: defaultdict[int, int] = defaultdict(int)
-        for destinations, sources in pairs.items():
+        for destinations, sources in sources_by_destinations.items():
             merged[sources] |= destinations
         for sources, destinations in merged.items():
-            about = _describe(after, sources), _describe(after, destinations)
-            gained, lost = without(will, was), listed(without(was, will))
-            if was == EVERYTHING:
-                lost = f"everything but {listed(will)}" if will else "everything"
-            if was != EVERYTHING and gained:
-                changes.append(Change(True, *about, listed(gained)))
-            if lost != "nothing":
-                changes.append(Change(False, *about, lost))
-    return sorted(changes, key=str)
+            names = _describe(after, sources), _describe(after, destinations)
+            if old == EVERYTHING:
+                yield Change(False, *names, f"everything but {listed(new)}" if new else "everything")
+                continue
+            if gained := without(new, old):
+                yield Change(True, *names, listed(gained))
+            if lost := without(old, new):
+                yield Change(False, *names, listed(lost))
 
 
-def _changed_rules(before: Access, after: Access) -> list[Change]:
+def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Services], Mapping[int, int]]:
+    """For each pair of old and new services, the sources that it applies to, by destinations. Both are bitmaps."""
+    found: defaultdict[tuple[Services, Services], defaultdict[int, int]] = defaultdict(lambda: defaultdict(int))
+    # No member enforces rules for another mesh, or for the internet if there is no exit.
+    protected = after.where(lambda entity: bool(entity.via))
+    for destinations in _partition(protected, (rule.destinations for rule in (*before.resolved, *after.resolved))):
+        old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
+        new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
+        for sources in _partition(after.initiators, (rule.sources for rule in (*old_rules, *new_rules))):
+            old, new = _services(old_rules, sources), _services(new_rules, sources)
+            is_loopback = sources == destinations and sources.bit_count() == 1
+            if old != new and not is_loopback:
+                found[old, new][destinations] |= sources
+    return found
+
+
+def _changed_rules(before: Access, after: Access) -> Iterator[Change]:
     """The added and the removed rules. Other rules may allow the same."""
-    old, new = (
-        {(each.sources, each.destinations, each.rule.services) for each in access.resolved}
-        for access in (before, after)
-    )
-    changed = [*((True, rule) for rule in new - old), *((False, rule) for rule in old - new)]
-    found = (
-        Change(gains, _describe(after, sources), _describe(after, destinations), listed(services))
-        for gains, (sources, destinations, services) in changed
-        if sources and destinations
-    )
-    return sorted(found, key=str)
+    old = {(each.sources, each.destinations, each.rule.services) for each in before.resolved}
+    new = {(each.sources, each.destinations, each.rule.services) for each in after.resolved}
+    for gains, rules in ((True, new - old), (False, old - new)):
+        for sources, destinations, services in rules:
+            if sources and destinations:
+                yield Change(gains, _describe(after, sources), _describe(after, destinations), listed(services))
 
 
-def _destination_classes(before: Access, after: Access) -> Iterator[_Class]:
-    """The destinations, grouped by the old and new rules that match them."""
-    groups: defaultdict[tuple[tuple[int, ...], tuple[int, ...]], int] = defaultdict(int)
-    for at, entity in enumerate(after.entities):
-        if not entity.via:
-            # No member enforces rules for another mesh, or for the internet if there is no exit.
-            continue
-        about = tuple(
-            tuple(number for number, each in enumerate(access.resolved) if each.destinations >> at & 1)
-            for access in (before, after)
-        )
-        groups[about[0], about[1]] |= 1 << at
-    for (old, new), destinations in groups.items():
-        yield destinations, [before.resolved[each] for each in old], [after.resolved[each] for each in new]
+def _partition(entities: int, bitmaps: Iterable[int]) -> list[int]:
+    """Split entities into groups, so that each of the bitmaps contains a group either completely or not at all."""
+    groups = [entities]
+    for bitmap in bitmaps:
+        groups = [part for group in groups for part in (group & bitmap, group & ~bitmap) if part]
+    return groups
 
 
-def _source_classes(old: Iterable[ResolvedRule], new: Iterable[ResolvedRule]) -> Iterator[_Class]:
-    """The sources, grouped by the old and new rules that match them."""
-    everybody = 0
-    classes: dict[int, tuple[list[ResolvedRule], list[ResolvedRule]]] = {}
-    for which, rules in enumerate((old, new)):
-        for rule in rules:
-            fresh = rule.sources & ~everybody
-            everybody |= fresh
-            cut: dict[int, tuple[list[ResolvedRule], list[ResolvedRule]]] = {fresh: ([], [])} if fresh else {}
-            for sources, known in classes.items():
-                inside = sources & rule.sources
-                if inside:
-                    cut[inside] = (list(known[0]), list(known[1]))
-                if sources & ~rule.sources:
-                    cut[sources & ~rule.sources] = known
-            for sources, known in cut.items():
-                if sources & rule.sources:
-                    known[which].append(rule)
-            classes = cut
-    for sources, (by_old, by_new) in classes.items():
-        yield sources, by_old, by_new
-
-
-def _services(rules: Iterable[ResolvedRule]) -> Services:
-    return united(service for each in rules for service in each.rule.services)
+def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
+    """The services that these rules allow to a group of sources."""
+    return united(service for each in rules if each.sources & sources for service in each.rule.services)
 
 
 def _describe(access: Access, bitmap: int) -> str:

@@ -24,7 +24,7 @@ from smeg.routing.advertisement_labels import advertised, networks_behind
 Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
 """characters of a node's id by which signed rules name it: 65 bits."""
-SHOWN = 4
+MAX_SHOWN = 4
 """names in a list for people."""
 
 
@@ -33,9 +33,9 @@ class Kind(Enum):
     PHONE = "phone"
     """A static client."""
     NETWORK = "network"
-    """Behind a member, or a part of such a network."""
+    """A network behind a member, or a part of one."""
     OUTSIDE = "outside"
-    """A network that belongs to another mesh, or to nobody in this one."""
+    """A network that rules name, but that no member shares: another mesh, for example."""
     INTERNET = "internet"
 
 
@@ -76,13 +76,14 @@ def known_entities(
 ) -> tuple[Entity, ...]:
     """All entities of a mesh, and the internet. Equal documents give equal entities on all nodes."""
     tags = tags_of_members(members, newest(admin_documents))
-    whole, numbers = ipv4.network_of(mesh, admin_documents).network, ipv4.numbers(members, annexes)
+    ipv4_network = ipv4.network_of(mesh, admin_documents).network
+    numbers = ipv4.numbers(members, annexes)
     found = [
         Entity(
             Kind.MEMBER,
             node_id(key)[:ID_LENGTH],
             member.record.name,
-            (*_addresses(mesh, member, wall), *_ipv4(whole, numbers.get(key, 0))),
+            (*_addresses(mesh, member, wall), *_ipv4(ipv4_network, numbers.get(key, 0))),
             frozenset((key,)),
             member.record.profile.alias,
             tags.get(key, frozenset()),
@@ -90,12 +91,11 @@ def known_entities(
         for key, member in members.items()
     ]
     for address, (peer, client) in static_clients(mesh, members, annexes, wall).items():
-        key, name = wireguard_text(client.wireguard), client.name
-        alias = f"{name}.{members[peer].record.name}"
+        alias = f"{client.name}.{members[peer].record.name}"
         # Only the phone's peer sees this IPv4 address. Other members see the address of the peer instead.
         own = IPv6Network(address), IPv4Network(ipv4.static_client_address(mesh, client.wireguard))
-        found.append(Entity(Kind.PHONE, key, name, own, frozenset((peer,)), alias))
-    return (*found, *_networks(whole, members, annexes), replace(INTERNET_ENTITY, via=_exits(members, annexes)))
+        found.append(Entity(Kind.PHONE, wireguard_text(client.wireguard), client.name, own, frozenset((peer,)), alias))
+    return (*found, *_networks(ipv4_network, members, annexes), replace(INTERNET_ENTITY, via=_exits(members, annexes)))
 
 
 def _exits(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> frozenset[NodeKey]:
@@ -138,17 +138,20 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
     known = list(entities)
     shared = [entity for entity in known if entity.kind is Kind.NETWORK]
     taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
-    parts = {(entity.site, entity.networks): entity for entity in shared}
+    whole = {(entity.site, entity.networks) for entity in shared}
+    parts: dict[tuple[str, tuple[Network, ...]], Entity] = {}
     for network, name in named.items():
         if network in taken:
             continue
         around = [entity for entity in shared if any(contains(each, network) for each in entity.networks)]
         for entity in around:
             part = _part(entity, network)
-            parts.setdefault((entity.site, part), replace(entity, id=str(part[0]), name=str(part[0]), networks=part))
+            if (entity.site, part) not in whole:
+                text = str(part[0])
+                parts.setdefault((entity.site, part), replace(entity, id=text, name=text, networks=part))
         if not around and not any(contains(network, entity.networks[0]) for entity in shared):
             known.append(Entity(Kind.OUTSIDE, str(network), name, (network,)))
-    return (*known, *list(parts.values())[len(shared) :])
+    return (*known, *parts.values())
 
 
 def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
@@ -161,8 +164,8 @@ def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
 def in_words(entities: Iterable[Entity], conjunction: str) -> str:
     """The first few names, and how many more there are. There must be at least one."""
     names = sorted({entity.name.removesuffix("/128" if ":" in entity.name else "/32") for entity in entities})
-    more = len(names) - SHOWN
-    *first, last = names if more <= 1 else [*names[:SHOWN], f"{more} others"]
+    more = len(names) - MAX_SHOWN
+    *first, last = names if more <= 1 else [*names[:MAX_SHOWN], f"{more} others"]
     return f"{', '.join(first)} {conjunction} {last}" if first else last
 
 

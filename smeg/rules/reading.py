@@ -34,7 +34,8 @@ MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
 """groups inside each other."""
-ALL, INTERNET = "all", "internet"
+ALL = "all"
+INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"
 """Names with these prefixes are no members, phones or groups."""
 VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
@@ -49,7 +50,8 @@ _FOREIGN_FORMS = (
     (r"([^.]+)(\.|\..+\..*)", r"did you mean \1?"),
 )
 """Names as other programs write them, and the advice for each."""
-_RULE_KEYS, _TEST_KEYS = ("from", "to", "ports"), ("from", "to", "port", "reach")
+_RULE_KEYS = ("from", "to", "ports")
+_TEST_KEYS = ("from", "to", "port", "reach")
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +72,7 @@ class Test:
     source: str
     destination: str
     services: Services
-    """Any of them. All protocols if the test names none."""
+    """It is enough if one of them is reached. All protocols if the test names no port."""
     reach: bool
 
 
@@ -99,7 +101,7 @@ class Reading(YamlReader):
             self.add_mistake(1, "file", "is empty", "a list of rules under `allow:`")
 
     def _file(self, root: MappingNode) -> Rules:
-        entries = self._known(root, "file", ("groups", "allow", "tests"))
+        entries = self._mapping(root, "file", ("groups", "allow", "tests"))
         if "allow" not in entries:
             self.add_mistake(1, "allow", "is missing", "a list of rules; `allow: []` blocks everything")
         groups = dict(self._groups(entries))
@@ -129,7 +131,7 @@ class Reading(YamlReader):
     def _rule(self, node: Node) -> Iterator[Rule]:
         """Yields nothing if anything is wrong. Without the part that is wrong, the rule would allow more."""
         before = len(self.mistakes)
-        entries = self._known(node, "allow", _RULE_KEYS)
+        entries = self._mapping(node, "allow", _RULE_KEYS)
         line = line_of(node)
         if not entries:
             self.add_mistake(
@@ -152,16 +154,20 @@ class Reading(YamlReader):
             yield Rule(line, last, sources, destinations, services)
 
     def _test(self, node: Node) -> Iterator[Test]:
-        entries = self._known(node, "tests", _TEST_KEYS)
+        entries = self._mapping(node, "tests", _TEST_KEYS)
         line = line_of(node)
         missing = [name for name in ("from", "to", "reach") if name not in entries]
         if missing and entries:
             self.add_mistake(
                 line, "tests", f"has a test without {missing[0]}", "{from: ada, to: web-1, port: 22, reach: yes}"
             )
-        ends = [name for key in ("from", "to") for name in self._one(entries, key, _NAMES, self._name(line))]
-        ports = list(self._one(entries, "port", _PORTS, read_service))
-        reach = list(self._one(entries, "reach", "yes or no", truth))
+        ends = [
+            name
+            for key in ("from", "to")
+            for name in self._optional_value(entries, key, _NAMES, self._name_reader(line))
+        ]
+        ports = list(self._optional_value(entries, "port", _PORTS, read_service))
+        reach = list(self._optional_value(entries, "reach", "yes or no", truth))
         if len(ends) == 2 and reach:
             services = ports[0] if ports else EVERYTHING
             assert isinstance(services, tuple)
@@ -186,7 +192,7 @@ class Reading(YamlReader):
 
     # Values.
 
-    def _known(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
+    def _mapping(self, node: Node, where: str, keys: tuple[str, ...]) -> Entries:
         """The entries of a mapping that may have only these keys."""
         entries = self._entries(node, where, f"a mapping with {', '.join(keys)}")
         for name in entries.keys() - set(keys):
@@ -223,14 +229,16 @@ class Reading(YamlReader):
         nodes = node.value if isinstance(node, SequenceNode) else [node]
         if not nodes:
             self.add_mistake(line_of(node), where, "is an empty list", _NAMES)
-        found = (name for one in nodes for name in self._value(one, where, _NAMES, self._name(line_of(one))))
+        found = (name for one in nodes for name in self._value(one, where, _NAMES, self._name_reader(line_of(one))))
         return tuple(dict.fromkeys(map(str, found)))
 
-    def _one(self, entries: Entries, name: str, expected: str, check: Callable[[str], object]) -> Iterator[object]:
+    def _optional_value(
+        self, entries: Entries, name: str, expected: str, check: Callable[[str], object]
+    ) -> Iterator[object]:
         if name in entries:
             yield from self._value(entries[name][1], name, expected, lambda text: check(text or ""))
 
-    def _name(self, line: int) -> Callable[[str | None], str]:
+    def _name_reader(self, line: int) -> Callable[[str | None], str]:
         """Makes a function that reads a name, and notes its first line."""
 
         def check(text: str | None) -> str:
@@ -256,12 +264,14 @@ def canonical_name(text: str) -> str:
             return str(ip_network(name))
         except ValueError as error:
             raise ValueError(f"is no network: {error}") from error
-    kind = next((kind for kind in PREFIXES if name.lower().startswith(kind)), "")
-    for pattern, advice in _FOREIGN_FORMS if not kind else ():
+    for prefix in PREFIXES:
+        if name.lower().startswith(prefix):
+            return prefix + label(name[len(prefix) :])
+    for pattern, advice in _FOREIGN_FORMS:
         if found := re.fullmatch(pattern, name):
             raise ValueError(f"is {shown(name)} ({found.expand(advice)})")
-    # A phone can be called by the name of its peer, too.
-    return kind + label(name[len(kind) :]) if kind else ".".join(map(label, name.split(".", 1)))
+    # The name of a phone may be followed by the name of its peer.
+    return ".".join(map(label, name.split(".", 1)))
 
 
 def read(text: str) -> Reading:

@@ -115,10 +115,11 @@ def listed(services: Services) -> str:
     """The services in words."""
     if services == EVERYTHING:
         return "everything"
-    protocols: dict[tuple[int, int], list[str]] = {}
+    by_ports: dict[tuple[int, int], list[str]] = {}
     for service in services:
-        protocols.setdefault((service.first, service.last), []).append(str(service))
-    # Ports that are allowed for both protocols are named once.
-    words = [each[0].removesuffix("/tcp") if len(each) == 2 and "/" in each[0] else " and ".join(each)
-             for each in protocols.values()]  # fmt: skip
+        by_ports.setdefault((service.first, service.last), []).append(str(service))
+    words = []
+    for texts in by_ports.values():
+        is_tcp_and_udp = len(texts) == 2 and texts[0].endswith("/tcp")
+        words.append(texts[0].removesuffix("/tcp") if is_tcp_and_udp else " and ".join(texts))
     return ", ".join(_NAMES.get(word, word) for word in words) or "nothing"

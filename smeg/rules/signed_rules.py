@@ -40,15 +40,15 @@ class SignedRules:
     """None if the mesh has no rules."""
     names: Names = field(default_factory=dict)
     until: int = 0
-    """When the version before comes back unless somebody confirms this one, in seconds since 1970; 0 for never."""
+    """When the previous version comes back unless an admin confirms this one, in seconds since 1970; 0 for never."""
 
     @cached_property
     def rules(self) -> Rules | None:
         return read(self.text).rules if self.text is not None else None
 
     def numbered(self, version: int) -> SignedRules:
-        """The same rules. Their text ends with the version that it belongs to, so that nobody who edits it overwrites
-        the changes of others unnoticed."""
+        """The same rules, with the version in a last comment. By it, `rules apply` notices a text that would overwrite
+        another admin's changes."""
         if self.text is None:
             return self
         lines = [line for line in BREAK.split(self.text) if not VERSION.fullmatch(line)]
@@ -124,24 +124,24 @@ class Checked:
 def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
     reading = read(text)
-    names = _Names(reading.rules, entities, meshes, present)
-    signed = SignedRules(text, names.found)
+    names = _NameLookup(reading.rules, entities, meshes, present)
+    signed = SignedRules(text, names.ids)
     if reading.mistakes or names.mistakes:
         return Checked(signed, sorted([*reading.mistakes, *names.mistakes]))
     access = signed.access(entities)
     # Only a text without other mistakes can be tested.
-    failed = [(test.line, why) for test in reading.rules.tests if (why := _failure(access, test))]
+    failed = [(test.line, why) for test in reading.rules.tests if (why := _test_failure(access, test))]
     failed += _networks_with_members(access, reading.rules)
     return Checked(signed, sorted(failed), _warnings(access, reading.rules), tuple(names.moved))
 
 
-class _Names:
+class _NameLookup:
     """The ids that belong to the names in rules."""
 
     def __init__(
         self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules
     ) -> None:
-        self.found: dict[str, tuple[str, ...]] = {}
+        self.ids: dict[str, tuple[str, ...]] = {}
         self.mistakes: Remarks = []
         self.moved: list[str] = []
         self._rules = rules
@@ -158,30 +158,35 @@ class _Names:
             if name in rules.groups or name in (ALL, INTERNET) or as_network(name) is not None:
                 continue
             if name.startswith("mesh:"):
-                ids = [str(overlay_prefix(key)) for key, called in meshes.items() if name[5:] in (called, key)]
-                # Another admin may be in that mesh, and this one not.
-                self.found[name] = tuple(ids) or tuple(present.names.get(name, ()))
-                if not self.found[name]:
-                    words = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
-                    self.mistakes.append((line, words))
+                self._look_up_mesh(name, line, meshes, present.names.get(name, ()))
             elif not name.startswith(PREFIXES):
-                self._host(name, line, present.names.get(name, ()))
+                self._look_up_host(name, line, present.names.get(name, ()))
 
-    def _host(self, name: str, line: int, before: Sequence[str]) -> None:
+    def _look_up_mesh(self, name: str, line: int, meshes: Mapping[str, str], before: Sequence[str]) -> None:
+        """A mesh to which this node does not belong keeps the prefix that another admin has signed for it."""
+        wanted = name.removeprefix("mesh:")
+        prefixes = [str(overlay_prefix(mesh)) for mesh, its_name in meshes.items() if wanted in (mesh, its_name)]
+        self.ids[name] = tuple(prefixes or before)
+        if not self.ids[name]:
+            message = f"{name}: this node is in no such mesh; expected one that `smeg-cli list-meshes` shows"
+            self.mistakes.append((line, message))
+
+    def _look_up_host(self, name: str, line: int, before: Sequence[str]) -> None:
         """Find the member or phone with this name or id."""
         found = self._by_name.get(name) or [entity for entity in self._hosts if entity.is_called(name)]
-        self.found[name] = tuple(entity.id for entity in found)
+        self.ids[name] = tuple(entity.id for entity in found)
         if not found:
-            self.mistakes.append((line, self._unknown(name)))
+            self.mistakes.append((line, self._unknown_name(name)))
         elif len(found) > 1:
             could = " or ".join(entity.alias if entity.kind is Kind.PHONE else entity.id for entity in found)
             self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))
         elif before and found[0].id not in before:
             self.moved.append(name)
 
-    def _unknown(self, name: str) -> str:
+    def _unknown_name(self, name: str) -> str:
         near = [f"tag:{name}" for host in self._hosts if name in host.tags]
-        near += [ALL] if name in ("any", "everyone", "everybody") else []
+        if name in ("any", "everyone", "everybody"):
+            near.append(ALL)
         near += get_close_matches(name, [*self._by_name, *self._rules.groups, ALL, INTERNET], 1)
         meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
         return f"{name}: is no member, phone or group; {meant}"
@@ -220,7 +225,7 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
     return found
 
 
-def _failure(access: Access, test: Test) -> str:
+def _test_failure(access: Access, test: Test) -> str:
     """Why a test does not hold; empty if it does."""
     what = "anything" if test.services == EVERYTHING else listed(test.services)
     sources, destinations = access.bitmap(test.source) & access.initiators, access.bitmap(test.destination)

@@ -8,7 +8,7 @@ import pytest
 
 from smeg.errors import LocalError
 from smeg.model.shared_here import SharedHere, read_shared_here
-from smeg.model.shares import MOST
+from smeg.model.shares import MAX_SHARES
 
 
 def asking(network: str, **more: object) -> dict[str, Any]:
@@ -47,7 +47,7 @@ def test_a_share_that_members_could_not_use_is_refused(asked: dict[str, Any]) ->
 
 def test_there_is_a_limit_and_what_is_not_shared_cannot_end() -> None:
     full = SharedHere()
-    for number in range(MOST):
+    for number in range(MAX_SHARES):
         full = full.shared(asking(f"10.{number}.0.0/16"))
     assert full.shared(asking("10.0.0.0/16", site="bern")).ipv4
     with pytest.raises(LocalError, match="at most"):

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model import ipv4
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import Share
-from smeg.routing.mesh_ipv4 import RESTART
+from smeg.routing.mesh_ipv4 import TAKEOVER_DELAY
 from tests.builders import grant
 from tests.routing.routed_meshes import Daemon, Meshes
 
@@ -84,8 +84,8 @@ def test_a_twin_takes_over_from_a_daemon_that_is_down_for_longer_than_a_restart(
         return {route.via for each in sent for route in each.ipv4 if route.prefix == ipv4.mapped(OFFICE)}
 
     assert changes({first}, 0) == set()
-    assert one.table.next_deadline() == world.now + RESTART
-    assert changes({first}, RESTART) == gates - {first}
+    assert one.table.next_deadline() == world.now + TAKEOVER_DELAY
+    assert changes({first}, TAKEOVER_DELAY) == gates - {first}
     assert changes(set(), 10) == set(), "the second one stays"
     assert changes(gates, 20) | changes(gates, 30) == set(), "its tunnels may still work"
 
