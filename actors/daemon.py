@@ -1,9 +1,9 @@
-"""The daemon: starts the actors, and ends them in order when it gets a signal. `program.py` starts the daemon.
+"""The daemon: gives the actors their real sockets, disk and interfaces, starts `Node`, and waits for signals.
 
-SIGINT, SIGTERM and SIGUSR1 end it. They differ in what they leave for the next daemon, so that a restart loses no
-packet (`LEFT_BY_SIGNAL`). A second signal ends it at once. On SIGHUP it opens its log file again and reads its
-configuration again. SIGHUP does no harm if there is neither, as when its terminal closes. The exit status is 0 after an
-orderly end, and 1 if the daemon could not start.
+SIGINT, SIGTERM and SIGUSR1 end it, in the stages of `stop_order.py`. They differ in what they leave for the next
+daemon, so that a restart loses no packet (`LEFT_BY_SIGNAL`). A second signal ends it at once. On SIGHUP it opens its
+log file again and reads its configuration again (`reloading.py`). SIGHUP does no harm if there is neither, as when its
+terminal closes. The exit status is 0 after an orderly end, and 1 if the daemon could not start.
 """
 
 from __future__ import annotations
@@ -14,17 +14,16 @@ import queue
 import signal
 import subprocess
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from hashlib import blake2b
-from ipaddress import IPv6Network, ip_address
+from ipaddress import ip_address
 
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.control import ControlActor
 from actors.dns import DnsActor
-from actors.environment import ActorEnvironment, Reloaded, Settings
+from actors.environment import ActorEnvironment, OptionalActor
 from actors.exit import ExitActor
 from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
 from actors.hosts import HostsActor
@@ -38,12 +37,8 @@ from actors.runtime import Runtime
 from actors.stop_order import STAGES
 from actors.threads import ThreadedRuntime
 from smeg.config.configuration import Config
-from smeg.config.keys import MESHES
-from smeg.config.reloading import EXIT, SHARED, compare
 from smeg.documents.keys import node_key
-from smeg.edges.disk.exit_switch import write_switch
 from smeg.edges.disk.lock import await_end
-from smeg.edges.disk.shares_file import write_shared
 from smeg.edges.disk.store import Store
 from smeg.edges.system.host_routes import routed_ipv4
 from smeg.edges.system.ml_kem_process import MlKemProcess
@@ -63,29 +58,14 @@ from smeg.moved import departed
 
 __getattr__ = departed(__name__)
 
-KEYS_OF: Mapping[ActorKind, tuple[str, ...]] = {
-    ActorKind.PROBER: ("exitProbe", "advertise", "advertiseDefaults", EXIT, SHARED),
-    ActorKind.DNS: ("dnsAddress", "dnsPort", "dnsResolved", "dnsZone"),
-    ActorKind.METRICS: ("metricsListen",),
-    ActorKind.HOSTS: ("hostsFile", "dnsZone"),
-    ActorKind.EXIT: (
-        "acceptDefaults",
-        "advertiseDefaults",
-        "advertise",
-        "forwarding",
-        "packetFilter",
-        MESHES,
-        EXIT,
-        SHARED,
-    ),
-}
-"""The configuration keys on which these actors depend. An actor is replaced when one of its keys changes."""
 LEFT_BY_SIGNAL = {
     signal.SIGINT: Leftovers.NOTHING,
     signal.SIGTERM: Leftovers.TUNNELS,
     signal.SIGUSR1: Leftovers.EVERYTHING,
 }
 """SIGTERM may mean an end or a restart, so the tunnels stay for a while."""
+HANDSHAKE_INTERVAL = 5.0
+"""seconds between two polls of WireGuard."""
 REMOVE_AFTER = 10
 """seconds from the end of a daemon until the tunnels that it left are removed."""
 LOCK_TIMEOUT = 2.0
@@ -93,54 +73,66 @@ LOCK_TIMEOUT = 2.0
 _DELAY_SCRIPT = """trap 'kill $!' TERM; sleep "$0" & wait $!; exec "$@\""""
 """A shell script that waits before it removes the interfaces. SIGTERM ends the wait, so that a machine that shuts down
 has them removed at once."""
-END_LIMIT = sum(limit for _, limit in STAGES) + 2.0
+END_TIMEOUT = sum(timeout for _, timeout in STAGES) + 2.0
 """seconds that an orderly end may take in all."""
 
 
-def production(config: Config, runtime: ThreadedRuntime) -> ActorEnvironment:
-    """The actors of the daemon, which touch the real world."""
+def production(config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None) -> ActorEnvironment:
+    """The environment of the daemon, which touches the real world."""
     real = config.has_interfaces
     return ActorEnvironment(
-        Settings.of(config),
-        lambda: Store(config.state_dir, runtime.entropy),
-        lambda keys: _gossip(config, runtime, keys),
-        lambda keys: ControlActor(runtime, keys, config),
-        lambda spec: open_backend(config.backend, config.wireguard_program, spec),
-        Underlay,
-        prober=(lambda _: _prober(config, runtime)) if config.exit_probe or _networks_behind(config) else None,
-        port_mapping=(lambda keys: _port_mapping(runtime, keys)) if config.port_mapping else None,
-        metrics=(lambda _: _metrics(config, runtime)) if config.metrics_listen else None,
+        config,
+        open_disk=lambda: Store(config.state_dir, runtime.entropy),
+        gossip=lambda keys: _gossip(config, runtime, keys),
+        control=lambda keys: ControlActor(runtime, keys, config),
+        open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
+        underlay=Underlay,
+        optional=_optional_actors(config, runtime),
+        handshake_interval=HANDSHAKE_INTERVAL if real else 0.0,
+        routed=routed_ipv4 if real else tuple,
         ml_kem=MlKemProcess(),
         notify_ready=notify_ready if real else lambda _: notify(READY),
         remove_later=remove_later if real else lambda: None,
-        hosts=(lambda _: HostsActor(runtime, config.hosts_file, config.dns_zone)) if config.hosts_file else None,
-        dns=(lambda _: _dns(config, runtime)) if config.dns_address else None,
-        routed=routed_ipv4 if real else tuple,
-        exit=(lambda _: _exit(config, runtime)) if real else None,
-        rules=lambda keys: RulesActor(runtime, node_key(keys.identity), RulesTable if real else DryRunRulesTable),
+        read_config=read_config,
+        for_config=lambda changed: production(changed, runtime, read_config),
     )
 
 
-def _networks_behind(config: Config) -> frozenset[IPv6Network]:
-    """The networks behind this node. Those of IPv4 are mapped prefixes."""
-    return config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
+def _optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    actors = {}
+    networks = config.routes.behind | {mapped(share.network) for share in config.shared.ipv4}
+    if config.exit_probe or networks:
+        # Without an interface, no packets come for these networks.
+        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
+        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
+    if config.port_mapping:
+        actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: _port_mapping(runtime, keys))
+    if config.dns_address:
+        # Without an interface, there is nothing to register with systemd-resolved.
+        dns = (config.dns_address, config.dns_port, config.dns_resolved and config.has_interfaces, config.dns_zone)
+        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, *dns), dns)
+    if config.metrics_listen:
+        (endpoint,) = config.metrics_listen
+        metrics = (ip_address(endpoint.host), endpoint.port or 0)
+        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
+    if config.hosts_file:
+        hosts = (config.hosts_file, config.dns_zone)
+        actors[ActorKind.HOSTS] = OptionalActor(lambda _: HostsActor(runtime, *hosts), hosts)
+    if config.has_interfaces:
+        actors[ActorKind.EXIT] = _exit(config, runtime)
+    table = RulesTable if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
+    return actors
 
 
-def _prober(config: Config, runtime: Runtime) -> Actor:
-    # Without an interface, no packets come for these networks.
-    networks = _networks_behind(config) if config.has_interfaces else frozenset()
-    return ProberActor(runtime, config.exit_probe, networks)
+def _exit(config: Config, runtime: Runtime) -> OptionalActor:
+    def make(keys: Keys) -> Actor:
+        offer = HostOffer(config.packet_filter == "manage", config.forwarding != "none")
+        return ExitActor(runtime, ExitGuard(config.state_dir), offer, config.routes, config.exit, config.shared)
 
-
-def _dns(config: Config, runtime: Runtime) -> Actor:
-    # Without an interface, there is nothing to register with systemd-resolved.
-    resolved = config.dns_resolved and config.has_interfaces
-    return DnsActor(runtime, config.dns_address, config.dns_port, resolved, config.dns_zone)
-
-
-def _exit(config: Config, runtime: Runtime) -> Actor:
-    offer = HostOffer(config.packet_filter == "manage", config.forwarding != "none")
-    return ExitActor(runtime, ExitGuard(config.state_dir), offer, config.routes, config.exit, config.shared)
+    # Not all of `routes`: members may lose packets while this actor is replaced.
+    routes = (config.accept_defaults, config.advertise_defaults, config.advertise, config.meshes)
+    return OptionalActor(make, (*routes, config.packet_filter, config.forwarding, config.exit, config.shared))
 
 
 def _port_mapping(runtime: Runtime, keys: Keys) -> Actor:
@@ -148,54 +140,9 @@ def _port_mapping(runtime: Runtime, keys: Keys) -> Actor:
     return PortMappingActor(runtime, nonce)
 
 
-def _metrics(config: Config, runtime: Runtime) -> Actor:
-    (endpoint,) = config.metrics_listen
-    return MetricsActor(runtime, ip_address(endpoint.host), endpoint.port or 0)
-
-
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_files())
     return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
-
-
-class ConfigUpdater:
-    """Applies reloads and the commands that change the configuration. See `ActorEnvironment.reload` and
-    `ActorEnvironment.switch`."""
-
-    def __init__(self, read: Callable[[], Config], running: Config, runtime: ThreadedRuntime) -> None:
-        self._read = read
-        self._running = running
-        self._runtime = runtime
-
-    def reload(self) -> Reloaded:
-        return self._apply(self._read())
-
-    def switch(self, command: str, arguments: Mapping[str, object]) -> Reloaded:
-        running = self._running
-        match command:
-            case "exit":
-                switch = running.exit.turned(arguments)
-                write_switch(running.state_dir, switch)
-                return self._apply(replace(running, exit=switch))
-            case "share":
-                shared = running.shared.shared(arguments)
-            case "unshare":
-                shared = running.shared.unshared(arguments)
-            case _:
-                shared = replace(running.shared, ipv4_for_all=arguments.get("on") is True)
-        write_shared(running.state_dir, shared)
-        return self._apply(replace(running, shared=shared))
-
-    def _apply(self, wanted: Config) -> Reloaded:
-        change = compare(self._running, wanted)
-        self._running = change.effective
-        configure_logs(self._running.log_level, self._running.log_format)
-        replaced = tuple(role for role, keys in KEYS_OF.items() if change.affects(*keys))
-        return Reloaded(self.environment(), change.at_once, change.restart, replaced)
-
-    def environment(self) -> ActorEnvironment:
-        """The environment for the configuration that is in effect."""
-        return replace(production(self._running, self._runtime), reload=self.reload, switch=self.switch)
 
 
 def remove_later() -> None:
@@ -239,13 +186,13 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool) -> Pr
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    node = Node(runtime, ConfigUpdater(read, config, runtime).environment(), events.put, clean_up_only)
+    node = Node(runtime, production(config, runtime, read), events.put, clean_up_only)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:
         # A second signal ends the process at once. So does the alarm, if the orderly end takes too long.
         signal.signal(number, signal.SIG_DFL)
-        signal.alarm(math.ceil(END_LIMIT))
+        signal.alarm(math.ceil(END_TIMEOUT))
         notify(STOPPING)
         stays = LEFT_BY_SIGNAL[signal.Signals(number)]
         if stays is Leftovers.TUNNELS and not os.path.exists(sys.argv[0]):
@@ -278,7 +225,7 @@ def run(config: Config, read: Callable[[], Config], clean_up: bool) -> Problem |
         return None
     try:
         if not clean_up:
-            await_end(config.state_dir, LOCK_TIMEOUT, END_LIMIT)
+            await_end(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
         return serve(config, read, clean_up)
     except LocalError as error:
         return error.problem

@@ -1,5 +1,7 @@
-"""Makes the actors of a daemon and of its meshes, and the messages with their settings. `Node` starts and stops
-them."""
+"""Makes the actors of a daemon and of its meshes from the configuration. `Node` starts and stops them.
+
+After a reload, the Mesh and Device actors get their new values by the messages that are made here.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +16,7 @@ from actors.paths import PathsActor
 from actors.runtime import Runtime
 from actors.store import StoreActor
 from smeg import messages as m
+from smeg.config.configuration import Config
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import PublicEndpoint
 from smeg.documents.endpoints import Endpoint
@@ -45,6 +48,10 @@ class ActorFactory:
         """The addresses at which other members see this host."""
 
     @property
+    def config(self) -> Config:
+        return self.environment.config
+
+    @property
     def _keys(self) -> Keys:
         assert self.keys is not None, "all other actors start after the store"
         return self.keys
@@ -58,20 +65,19 @@ class ActorFactory:
         # Before Gossip has started, no mesh is started, but interfaces of an earlier daemon are still removed.
         return self.gossip or m.GossipReady(0, ())
 
-    def make_daemon_actor(self, role: ActorKind) -> Actor:
+    def make_daemon_actor(self, kind: ActorKind) -> Actor:
         runtime, environment = self._runtime, self.environment
-        if role is ActorKind.STORE:
-            return StoreActor(runtime, environment.open_disk)
-        if role is ActorKind.ROUTING:
-            return environment.routing(
-                runtime, "", RoutingTable(self._own, environment.settings.routes, runtime.wall, environment.verifier())
-            )
-        makers = {
-            ActorKind.GOSSIP: environment.gossip,
-            ActorKind.CONTROL: environment.control,
-            **environment.optional(),
-        }
-        return makers[role](self._keys)
+        match kind:
+            case ActorKind.STORE:
+                return StoreActor(runtime, environment.open_disk)
+            case ActorKind.ROUTING:
+                core = RoutingTable(self._own, self.config.routes, runtime.wall, environment.verifier())
+                return environment.routing(runtime, "", core)
+            case ActorKind.GOSSIP:
+                return environment.gossip(self._keys)
+            case ActorKind.CONTROL:
+                return environment.control(self._keys)
+        return environment.optional[kind].make(self._keys)
 
     def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
         """All actors of a mesh but its Device actor."""
@@ -83,61 +89,57 @@ class ActorFactory:
 
     def make_device(self, stored: StoredMesh, ports: tuple[int, ...]) -> DeviceActor:
         """`ports`: the UDP ports to try in turn."""
-        settings, environment = self.environment.settings, self.environment
-        configured = self._device_configured(stored)
+        environment = self.environment
+        configured = self.device_configured(stored)
         spec = InterfaceSpec(
             stored.interface,
             stored.wireguard,
             stored.listen_port,
-            settings.mtu,
+            self.config.mtu,
             self._gossip_ports(),
             configured.behind,
         )
-        device = DeviceSettings(ports, configured, settings.handshake_interval, stored.former, stored.worked)
+        device = DeviceSettings(ports, configured, environment.handshake_interval, stored.former, stored.worked)
         return environment.device(
             self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
         )
-
-    def configured(self, stored: StoredMesh) -> tuple[m.SelfConfigured, m.DeviceConfigured]:
-        """The new settings for a mesh whose actors were started with other ones."""
-        return self.self_configured(stored.id), self._device_configured(stored)
 
     def self_configured(self, mesh: str) -> m.SelfConfigured:
         own = self._mesh_settings()
         return m.SelfConfigured(mesh, own.name, own.gossip, own.keepalive, own.provisional, own.role)
 
-    def _device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
-        settings = self.environment.settings
-        variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": settings.name}
+    def device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
+        config = self.config
+        variables = {"SMEG_MESH": stored.name, "SMEG_MESH_ID": stored.id, "SMEG_NODE": config.name}
         return m.DeviceConfigured(
             stored.id,
-            settings.mtu,
-            settings.keepalive,
-            Mode(settings.forwarding),
-            settings.routes.of(stored.id, stored.name).bridge,
-            bool(settings.routes.behind),
-            replace(settings.hooks.of(stored.id, stored.name), variables=variables),
-            tuple(sorted(settings.routes.behind)),
-            settings.packet_filter == "manage",
+            config.mtu,
+            config.keep_alive_wg,
+            _forwarding(config),
+            config.routes.of(stored.id, stored.name).bridge,
+            bool(config.routes.behind),
+            replace(config.hooks.of(stored.id, stored.name), variables=variables),
+            tuple(sorted(config.routes.behind)),
+            config.packet_filter == "manage",
         )
 
     def _membership(self, stored: StoredMesh) -> Membership:
-        runtime, keys, interval = self._runtime, self._keys, self.environment.settings.repair_interval
+        runtime, keys, interval = self._runtime, self._keys, self.config.repair_interval
         ledger, random = self.environment.ledger(stored.id), runtime.random(f"membership@{stored.id}")
         return Membership(
             stored.id, self._own, keys.identity, keys.curve, ledger, random, runtime.wall, interval, stored.documents
         )
 
     def _heartbeat(self, mesh: str) -> Heartbeat:
-        settings = self.environment.settings
+        config = self.config
         detection = Detection(
-            settings.heartbeat_interval, settings.suspect_after, settings.restart_grace, settings.fast_detection
+            config.heart_beat_interval, config.suspect_after, config.restart_grace, self.environment.fast_detection
         )
         return Heartbeat(mesh, self._own, detection, self._runtime.random(f"heartbeat@{mesh}"))
 
     def _paths(self, mesh: str) -> PathsActor:
         runtime, identity, environment = self._runtime, self._keys.identity, self.environment
-        random, preshared = runtime.random(f"paths@{mesh}"), environment.settings.preshared_keys
+        random, preshared = runtime.random(f"paths@{mesh}"), self.config.preshared_keys
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
@@ -149,19 +151,25 @@ class ActorFactory:
         )
 
     def _mesh_settings(self) -> MeshSettings:
-        settings = self.environment.settings
-        asks = settings.ip_discovery == "peers" and not settings.public_endpoints
-        found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks else ()), *self._gossip.addresses))
-        public = settings.public_endpoints or found
+        config = self.config
+        asks_peers = config.ip_discovery == "peers" and not config.public_endpoint
+        found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks_peers else ()), *self._gossip.addresses))
+        public = config.public_endpoint or found
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         # Either no other member has said where it sees this host, or the router may still open ports.
-        provisional = (asks and not self.seen) or self.environment.port_mapping is not None
-        role = RoleSetting(settings.role)
-        if role is RoleSetting.AUTO and settings.routes.leads_on:
+        provisional = (asks_peers and not self.seen) or config.port_mapping
+        role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
+        if role is RoleSetting.AUTO and config.routes.leads_on:
             # A client forwards nothing, but this node is configured to forward packets.
             role = RoleSetting.PEER
-        return MeshSettings(settings.name, role, gossip, settings.keepalive, provisional)
+        return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional)
 
     def _gossip_ports(self) -> tuple[int, ...]:
         """The gossip port of this node, and the default port, which members have that did not choose one."""
         return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
+
+
+def _forwarding(config: Config) -> Mode:
+    # `exit offer` and `share` make this host a router for members.
+    is_router = config.exit.offer or config.shared.ipv6
+    return Mode("host" if is_router and config.forwarding == "mesh" else config.forwarding)

@@ -191,7 +191,7 @@ class Meshes(dict[str, MeshEntry]):
         for other in self.values():
             if other.stored.id != stored.id:
                 taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
-        first = self._factory.environment.settings.wireguard_port
+        first = self._factory.config.wireguard_port
         free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
         # With 0, the kernel chooses.
         return (*own, *free[:PORTS_TRIED]) or (0,)

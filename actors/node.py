@@ -192,7 +192,7 @@ class Node(Actor):
         """Start the actors that should run and do not. After a failure, they have to wait."""
         supervisor, wanted = self._supervisor, [ActorKind.STORE]
         if self._factory.keys is not None:
-            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional()]
+            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL, *self._factory.environment.optional]
         for kind in wanted:
             restart_at = supervisor.restart_time((kind, ""))
             if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
@@ -293,7 +293,7 @@ class Node(Actor):
         return tuple(mesh for mesh in meshes if isinstance(mesh, str) and mesh in self._meshes)
 
     def _create_mesh(self, request: m.Request, keys: Keys) -> list[Message]:
-        if self._factory.environment.settings.role in ("client", "metered"):
+        if self._factory.config.is_client:
             message = "this node is a client, so others could not connect to it to join its mesh"
             raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
         self._meshes.create(str(request.arguments.get("name", "")), keys, request.ticket)
@@ -352,7 +352,7 @@ class Node(Actor):
         return replies
 
     def _shut_down(self, problem: Problem | None, stays: m.Leftovers = m.Leftovers.NOTHING) -> None:
-        if stays is m.Leftovers.TUNNELS and self._factory.environment.settings.hooks.any_at_end:
+        if stays is m.Leftovers.TUNNELS and self._factory.config.hooks.any_at_end:
             # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
             stays = m.Leftovers.NOTHING
         if self._stop is None:

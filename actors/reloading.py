@@ -1,23 +1,34 @@
-"""Reads the configuration again while the daemon runs, and applies what can change without a restart.
+"""Changes the configuration while the daemon runs. This is a part of `Node`.
 
-A file with a mistake changes nothing. `status` shows the mistake until the next attempt.
+1. `reload` reads the file again (`config_file.py`). A file with a mistake changes nothing, and `status` shows the
+   mistake until the next attempt. The commands in `SWITCHES` change the configuration without its file.
+2. Keys that are marked with `restart` in `smeg/config/keys.py` keep their old values.
+3. The running actors get the new values as messages. An optional actor whose values have changed is stopped instead,
+   and `Node` starts a new one.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from actors.address import ActorKind
-from actors.environment import Reloaded
+from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
+from actors.logs import configure_logs
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from actors.supervision import NodeProblems, Supervisor
 from smeg import messages as m
+from smeg.config.configuration import Config
+from smeg.config.reloading import Change, compare
 from smeg.core import Message
+from smeg.edges.disk.exit_switch import write_switch
+from smeg.edges.disk.shares_file import write_shared
 from smeg.errors import LocalError, Problem
 from smeg.model.mesh_settings import without_mesh
 
 SWITCHES = ("exit", "share", "unshare", "ipv4")
-"""The commands that change the configuration without its file: exits, shared networks and IPv4."""
+"""The commands for exits, shared networks and IPv4. Their settings are saved in the state folder."""
 _EXIT_ACTOR = (ActorKind.EXIT, "")
 _NOT_SET_UP = Problem(
     "actor-failed",
@@ -42,22 +53,22 @@ class ReloadHandler:
         """`ticket` is None after SIGHUP, when nobody waits for an answer."""
         self._problems.clear("reload-failed")
         try:
-            reloaded = self._read()
+            change = compare(self._factory.config, self._read())
         except LocalError as error:
             self._report_failure(error.problem)
             return [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
-        out = self._apply(reloaded, now)
-        result = {"changed": list(reloaded.at_once), "restart": list(reloaded.restart)}
+        out = self._apply(change, now)
+        result = {"changed": list(change.at_once), "restart": list(change.restart)}
         return [*out, m.Reply(ticket, result)] if ticket is not None else out
 
     def switch(self, request: m.Request, now: float) -> list[Message]:
         """Carry out one of `SWITCHES`. Raises `LocalError`, and then nothing has changed."""
-        switch = self._factory.environment.switch
-        if switch is None:
+        if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
-        reloaded = switch(request.command, request.arguments)
+        config = self._factory.config
+        change = compare(config, _save_switch(config, request))
         self._unconfirmed.append(request)
-        return self._apply(reloaded, now)
+        return self._apply(change, now)
 
     def confirm_switches(self) -> list[Message]:
         """Let the Exit actor reply once it has set up the host. Until then, packets can bypass an exit."""
@@ -72,16 +83,16 @@ class ReloadHandler:
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
         the name is misspelt."""
-        for name in without_mesh(self._factory.environment.settings.routes.meshes, self._meshes.names()):
+        for name in without_mesh(self._factory.config.routes.meshes, self._meshes.names()):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
 
-    def _read(self) -> Reloaded:
-        reload = self._factory.environment.reload
-        if reload is None:
+    def _read(self) -> Config:
+        read_config = self._factory.environment.read_config
+        if read_config is None:
             hint = "create one with `smeg-cli config init`, and restart smeg-node with --config"
             raise LocalError("no-configuration", "smeg-node was started without a configuration file", hint)
-        return reload()
+        return read_config()
 
     def _report_failure(self, problem: Problem) -> None:
         if problem.code == "no-configuration":
@@ -92,17 +103,44 @@ class ReloadHandler:
         hint = f"{problem.hint}, then run `smeg-cli reload`; until then the old settings apply"
         self._problems.add(Problem("reload-failed", problem.message, hint))
 
-    def _apply(self, reloaded: Reloaded, now: float) -> list[Message]:
-        """Tell all actors what has changed, and replace the actors that cannot change while they run."""
-        changed, restart = (" ".join(keys) or "nothing" for keys in (reloaded.at_once, reloaded.restart))
+    def _apply(self, change: Change, now: float) -> list[Message]:
+        config, before = change.effective, self._factory.environment
+        assert before.for_config is not None, "the configuration of a simulated host never changes"
+        self._factory.environment = before.for_config(config)
+        configure_logs(config.log_level, config.log_format)
+        changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
-        self._factory.environment = reloaded.environment
         self.warn_of_unused()
-        settings = reloaded.environment.settings
-        out: list[Message] = [m.Reconfigured(settings.name, settings.keepalive, settings.routes)]
-        out.append(m.ListenAt(*settings.listen))
-        for entry in self._meshes.values():
-            out += self._factory.configured(entry.stored)
-        for kind in reloaded.replaced:
+        for kind in outdated_actors(before, self._factory.environment):
             self._supervisor.replace((kind, ""), now)
+        out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes)]
+        out.append(m.ListenAt(*config.gossip_endpoint))
+        for mesh, entry in self._meshes.items():
+            out += [self._factory.self_configured(mesh), self._factory.device_configured(entry.stored)]
         return out
+
+
+def outdated_actors(before: ActorEnvironment, after: ActorEnvironment) -> list[ActorKind]:
+    """The optional actors that were turned off, or whose values have changed."""
+    return [
+        kind
+        for kind, actor in before.optional.items()
+        if kind not in after.optional or after.optional[kind].depends_on != actor.depends_on
+    ]
+
+
+def _save_switch(config: Config, request: m.Request) -> Config:
+    """Save the setting of one of `SWITCHES`, and return the configuration with it. Raises `LocalError`."""
+    match request.command:
+        case "exit":
+            switch = config.exit.turned(request.arguments)
+            write_switch(config.state_dir, switch)
+            return replace(config, exit=switch)
+        case "share":
+            shared = config.shared.shared(request.arguments)
+        case "unshare":
+            shared = config.shared.unshared(request.arguments)
+        case _:
+            shared = replace(config.shared, ipv4_for_all=request.arguments.get("on") is True)
+    write_shared(config.state_dir, shared)
+    return replace(config, shared=shared)

@@ -4,8 +4,8 @@ To add a key:
 
 1. Add a field to `FileConfig`, with `restart=True` if only a starting actor reads it. The reader, `smeg-cli config
    init` and `smeg-cli reload` follow from the field.
-2. For an actor of a mesh, add a field of the same name to `Settings` in `actors/environment.py`, and pass it to the
-   actor in `actors/factory.py`.
+2. Pass `config.<field>` to the code that needs it: in `actors/factory.py` for an actor of a mesh, or in
+   `actors/daemon.py` for an actor of the daemon.
 3. Add its row to `docs/configuration.md`, and a wrong value to `WRONG` in `tests/config/test_config.py`.
 
 The keys of the predecessor and of other programs are at the end.

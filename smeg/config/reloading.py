@@ -5,15 +5,11 @@ Some keys take effect at once, and others only after a restart.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, fields, replace
 
 from smeg.config.configuration import Config
-from smeg.config.keys import KEYS, MESHES
-
-EXIT = "exit"
-"""The field with the switch of `smeg-cli exit`, which is no key of the file."""
-SHARED = "shared"
-"""The field with the networks of `smeg-cli share`."""
+from smeg.config.keys import KEYS
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,19 +21,16 @@ class Change:
     restart: tuple[str, ...]
     """Keys whose new values take effect only after a restart."""
 
-    def affects(self, *names: str) -> bool:
-        """Whether any of these keys gets a new value now."""
-        return not set(names).isdisjoint(self.at_once)
-
 
 def compare(running: Config, wanted: Config) -> Change:
     """`running` is the daemon's present configuration, `wanted` is the one in its file."""
-    need_restart = {key.field: key.name for key in KEYS if key.restart}
-    names = {**{key.field: key.name for key in KEYS}, MESHES: MESHES, EXIT: EXIT, SHARED: SHARED}
-    differ = [each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)]
-    effective = replace(wanted, **{name: getattr(running, name) for name in need_restart})
-    return Change(
-        effective,
-        tuple(sorted(names[name] for name in differ if name not in need_restart)),
-        tuple(sorted(need_restart[name] for name in differ if name in need_restart)),
-    )
+    need_restart = {key.field for key in KEYS if key.restart}
+    differing = {each.name for each in fields(Config) if getattr(running, each.name) != getattr(wanted, each.name)}
+    effective = replace(wanted, **{field: getattr(running, field) for field in need_restart})
+    return Change(effective, _names(differing - need_restart), _names(differing & need_restart))
+
+
+def _names(config_fields: Iterable[str]) -> tuple[str, ...]:
+    """The keys for these fields. `meshes`, `exit` and `shared` are not in `KEYS`, and keep their names."""
+    names = {key.field: key.name for key in KEYS}
+    return tuple(sorted(names.get(field, field) for field in config_fields))

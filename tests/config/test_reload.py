@@ -18,8 +18,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.address import ActorKind
-from actors.daemon import ConfigUpdater
-from actors.threads import ThreadedRuntime
+from actors.daemon import production
+from actors.reloading import outdated_actors
+from actors.virtual import VirtualRuntime
 from smeg import messages as m
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
@@ -65,10 +66,23 @@ def test_a_new_group_for_the_control_socket_is_not_reported_as_applied() -> None
     assert compare(BASE, replace(BASE, control_group="staff")).restart == ("controlGroup",)
 
 
-@pytest.mark.parametrize("line", ["packetFilter: leave", "forwarding: none", "acceptDefaults: true"])
-def test_the_exit_actor_is_replaced_if_one_of_its_keys_changes(line: str) -> None:
-    updater = ConfigUpdater(lambda: parse(line, "node.yaml", BASE), BASE, ThreadedRuntime())
-    assert updater.reload().replaced == (ActorKind.EXIT,)
+@pytest.mark.parametrize(
+    ("line", "replaced"),
+    [
+        ("packetFilter: leave", {ActorKind.EXIT}),
+        ("forwarding: none", {ActorKind.EXIT}),
+        ("acceptDefaults: true", {ActorKind.EXIT}),
+        ("advertise: 2001:db8:2::/48", {ActorKind.EXIT, ActorKind.PROBER}),
+        ("dnsZone: internal", {ActorKind.DNS, ActorKind.HOSTS}),
+        ("hostsFile: none", {ActorKind.HOSTS}),
+        ("weight: 2", set()),
+    ],
+)
+def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, replaced: set[ActorKind]) -> None:
+    running = parse('{dnsAddress: "::1", hostsFile: /srv/hosts, advertise: "2001:db8:1::/48"}', "node.yaml", BASE)
+    host = VirtualRuntime(1).host("node")
+    before, after = (production(config, host) for config in (running, parse(line, "node.yaml", running)))
+    assert set(outdated_actors(before, after)) == replaced
 
 
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:
