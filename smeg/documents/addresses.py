@@ -13,7 +13,7 @@ from functools import lru_cache
 from hashlib import blake2b
 from ipaddress import IPv6Address, IPv6Network
 
-from smeg.documents.keys import KEY_BYTES, NodeKey, base32
+from smeg.documents.keys import NodeKey, base32
 from smeg.prefixes import prefix
 
 MESH_ID_BYTES = 20
@@ -22,9 +22,6 @@ MESH_ID = re.compile(r"[a-z2-7]{32}\Z")
 MAX_COLLISION = 255
 NODE_ID = 52
 """characters of a node's id."""
-_PADDING = 5 * NODE_ID - 8 * KEY_BYTES
-"""bits by which a node's id is longer than its key."""
-_BASE32 = "abcdefghijklmnopqrstuvwxyz234567"
 
 
 def mesh_id(root: bytes) -> str:
@@ -66,12 +63,6 @@ def node_id(key: NodeKey) -> str:
 
 
 def ids_beginning(text: str) -> Callable[[NodeKey], bool]:
-    """Make a test whether the id of a key begins with this text. With thousands of keys, no id has to be written out
-    for it."""
-    digits = [_BASE32.find(character) for character in text.lower()]
-    if not 0 < len(digits) <= NODE_ID or -1 in digits:
-        return lambda key: False
-    beginning, missing_bits = 0, 5 * (NODE_ID - len(digits))
-    for digit in digits:
-        beginning = beginning << 5 | digit
-    return lambda key: int.from_bytes(key, "big") << _PADDING >> missing_bits == beginning
+    """A predicate for the keys whose ids begin with this text. No id begins with the empty text."""
+    beginning = text.lower()
+    return lambda key: bool(beginning) and node_id(key).startswith(beginning)

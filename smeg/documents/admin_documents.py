@@ -1,6 +1,6 @@
-"""Signs the documents of admins, whose types `removes` lists and reads.
+"""Signing the documents of admins other than plain evictions. `removes.py` has their types, and parses them.
 
-The root key signs admin changes, too, under a certificate that makes it an admin.
+The root key can sign admin changes, too, under a certificate that makes it an admin.
 """
 
 from __future__ import annotations
@@ -54,24 +54,24 @@ def seal_admin_change(
     part: int = 0,
     parts: int = 1,
 ) -> Document:
-    """Make `about` an admin, or end this certificate and all earlier ones of the same key.
+    """If `appoints` is set, make `about` an admin. Otherwise end `about` and all earlier certificates of its key.
 
     `by` is the certificate of the admin that signs, and `seed` the seed of its key. If one document has no room for all
     of `still_valid`, it is one of several `parts`.
     """
     signer = node_key(seed)
-    more = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
-    more |= {"part": part, "parts": parts} if parts > 1 else {}
+    fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
+    fields |= {"part": part, "parts": parts} if parts > 1 else {}
     key = admin_change_key(about.key, signer, appoints, part if parts > 1 else None)
-    return seal(Kind.REMOVE, mesh, more | admin_fields(key, max(serial, about.serial), by, set(still_valid)), seed)
+    return seal(Kind.REMOVE, mesh, fields | admin_fields(key, max(serial, about.serial), by, set(still_valid)), seed)
 
 
 def seal_admin_removal(
     mesh: str, about: AdminCertificate, by: Document, seed: Secret, serial: int, still_valid: Iterable[bytes]
 ) -> list[Document]:
-    """End an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
-    kept = sorted(still_valid)
-    chunks = [kept[at : at + MAX_ADMITTED] for at in range(0, max(1, len(kept)), MAX_ADMITTED)]
+    """Remove an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
+    hashes = sorted(still_valid)
+    chunks = [hashes[at : at + MAX_ADMITTED] for at in range(0, max(1, len(hashes)), MAX_ADMITTED)]
     return [
         seal_admin_change(mesh, about, by, seed, serial, chunk, part=part, parts=len(chunks))
         for part, chunk in enumerate(chunks)
@@ -81,8 +81,8 @@ def seal_admin_removal(
 def seal_confirmation(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, nodes: Iterable[NodeKey]
 ) -> Document:
-    """Confirm these nodes, which all have the same `part_of`. They stay, whatever others do with the token by which
-    they came."""
+    """Confirm these nodes, which all have the same `part_of`. They are not quarantined, however many other nodes
+    use their invitations."""
     fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
     return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
@@ -103,9 +103,10 @@ def seal_history_list(
 def seal_lasting(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
-    """Sign an eviction again as a `LastingEviction`. Otherwise a later eviction of the same node would take back what
-    only this one says."""
-    subject, invite = eviction.subject, eviction.invite
+    """Sign an eviction again as a `LastingEviction`. Otherwise a later eviction of the same node would replace it,
+    and with it the invitation that it ends and its list of staying nodes."""
+    subject = eviction.subject
+    invite = eviction.invite
     fields = admin_fields(lasting_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
     fields |= invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"evicted": encode(subject), "at": at, **fields}, seed)
@@ -127,7 +128,7 @@ def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
 
 
 def is_valid_admin_change(change: AdminChange, about: AdminCertificate, by: AdminCertificate) -> bool:
-    """Whether the admin `by` may have signed this admin change about `about`, and it is kept under the right key. There
-    are no admin changes about the root key."""
+    """Whether the admin `by` may have signed this admin change about `about`, and it is hashes under the right key.
+    There are no admin changes about the root key."""
     key = admin_change_key(about.key, by.key, change.appoints, change.part if change.parts > 1 else None)
     return about.key != about.root and change.node == key and change.serial >= about.serial

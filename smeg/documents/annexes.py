@@ -1,4 +1,4 @@
-"""Annexes: signed statements of a node beside its record. Under each label the newest one counts.
+"""Annexes: documents that a node signs beside its record. Under each label the newest one counts.
 
 A record is small, and every node needs it. Annexes carry data that only some nodes need: routes to other meshes, for
 example, and the certificates that prove a bridge to strangers. An annex without a body withdraws the earlier one with
@@ -28,7 +28,7 @@ above the annex without a step that is too large."""
 
 @dataclass(frozen=True, slots=True)
 class Annex:
-    """The statement of a node under one label."""
+    """The data that a node publishes under one label."""
 
     mesh: str
     hash: bytes
@@ -42,7 +42,7 @@ class Annex:
 
     @property
     def order(self) -> tuple[int, bytes]:
-        """The bigger one is newer. If two have the same counter, the one with the lower hash wins on all nodes."""
+        """Of two annexes with the same node and label, the one with the greater order counts."""
         return self.counter, lower_hash_wins(self.hash)
 
     @property
@@ -81,8 +81,8 @@ def read_annex(document: Document, fields: Fields | None = None) -> Annex:
     )
 
 
-def oldest(held: Map[str, Annex]) -> Annex:
+def oldest(by_label: Map[str, Annex]) -> Annex:
     """The annex that is dropped first if there are too many."""
-    # This is done in two steps to be fast. If a node floods its mesh, it is called for every annex.
-    lowest = min(annex.counter for annex in held.values())
-    return max((annex for annex in held.values() if annex.counter == lowest), key=lambda annex: annex.hash)
+    # `min` by `order` would be much slower, and if a node floods its mesh, this runs for every annex.
+    lowest = min(annex.counter for annex in by_label.values())
+    return max((annex for annex in by_label.values() if annex.counter == lowest), key=lambda annex: annex.hash)

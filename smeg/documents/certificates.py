@@ -1,7 +1,9 @@
 """Certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
-Each certificate names its issuer by hash, and can only narrow what the issuer allows. `chain.Chain` verifies
-certificates. Nothing here looks at a clock or at other members.
+Each certificate names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py`
+verifies certificates.
+
+A field is in three parts of this file: its class, the `new_…` function that writes it, and `read_certificate`.
 """
 
 from __future__ import annotations
@@ -60,7 +62,7 @@ class Grant:
                 raise RemoteError("too-broad", f"the certificate allows {prefix}, but its issuer may not")
 
 
-def grant_fields(grant: Grant) -> dict[str, object]:
+def _grant_fields(grant: Grant) -> dict[str, object]:
     return {
         "role": grant.role.value,
         "prefixes": [str(prefix) for prefix in grant.prefixes],
@@ -125,9 +127,9 @@ class Renewal:
     at: int
     """When the renewed certificate was issued, in seconds since 1970."""
     invite: bytes = b""
-    """Hash of the invite by which the node came in; empty if it needed none."""
+    """Hash of the invitation with which the node has joined; empty if it needed none."""
     host: bytes = b""
-    """The key of the peer that let the node in; empty if no peer did."""
+    """The key of the peer that admitted the node; empty if no peer did."""
     former: FormerKey | None = None
     """The former WireGuard key, if the node has replaced it."""
 
@@ -176,7 +178,7 @@ Certificate = AdminCertificate | InviteCertificate | NodeCertificate | Countersi
 
 def new_admin(root_seed: Secret, admin: NodeKey, serial: int, grant: Grant) -> Document:
     root = node_key(root_seed)
-    fields = {"root": encode(root), "key": encode(admin), "serial": serial, **grant_fields(grant)}
+    fields = {"root": encode(root), "key": encode(admin), "serial": serial, **_grant_fields(grant)}
     return seal(Kind.ADMIN, mesh_id(root), fields, root_seed)
 
 
@@ -192,7 +194,7 @@ def new_invite(
 ) -> Document:
     fields = {"issuer": encode(admin.hash), "key": encode(key), "serial": serial, "uses": uses, "deadline": deadline}
     fields |= {"term": term} if term else {}
-    return seal(Kind.INVITE, admin.mesh, {**fields, **grant_fields(grant)}, admin_seed)
+    return seal(Kind.INVITE, admin.mesh, {**fields, **_grant_fields(grant)}, admin_seed)
 
 
 def new_node(
@@ -209,9 +211,9 @@ def new_node(
     """Make and sign a node certificate. `seed` belongs to the issuer: it is that of the invite's key, or of an admin.
     `proof` is from `prove_keys`."""
     fields: dict[str, object] = {"issuer": encode(issuer.hash), "key": encode(key), "wireguard": encode(wireguard)}
-    fields |= {"curve": encode(curve), "serial": serial, **grant_fields(grant)}
+    fields |= {"curve": encode(curve), "serial": serial, **_grant_fields(grant)}
     if proof:
-        # The proof is cut into pieces as long as keys, because `packing` keeps these in the least room.
+        # The format has the proof in four pieces that are as long as keys.
         fields["proof"] = [encode(proof[at : at + KEY_BYTES]) for at in range(0, PROOF_BYTES, KEY_BYTES)]
     if renewal is not None:
         fields["renewed"] = renewal.at
@@ -252,7 +254,8 @@ def _read_renewal(fields: Fields) -> Renewal | None:
 def _read_former(fields: Fields) -> FormerKey | None:
     if "former" not in fields:
         return None
-    port, until = fields.integer("formerPort", 0, 65535, 0), fields.integer("formerUntil", 0, MAX_TIME)
+    port = fields.integer("formerPort", 0, 65535, default=0)
+    until = fields.integer("formerUntil", 0, MAX_TIME)
     return FormerKey(fields.exchange_key("former"), port, until)
 
 
@@ -280,7 +283,7 @@ def read_certificate(document: Document, fields: Fields | None = None) -> Certif
                 fields.integer("deadline", 0, MAX_TIME),
                 fields.integer("uses", 1, MAX_USES),
                 _read_grant(fields),
-                fields.integer("term", 0, MAX_TIME, 0),
+                fields.integer("term", 0, MAX_TIME, default=0),
             )
         case Kind.NODE:
             return NodeCertificate(

@@ -14,19 +14,20 @@ WIREGUARD_PORT = 51820
 """The WireGuard port of a member whose configuration names no other."""
 
 
-def gossip_endpoints(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The endpoints at which to dial the gossip port of a member. If its short code was answered at `found`, the
-    endpoints at that host come first."""
-    if found is None:
+def gossip_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+    """The endpoints at which to dial the gossip port of a member. If its short code was answered at `code_endpoint`,
+    the endpoints at that host come first."""
+    if code_endpoint is None:
         return published
-    shift = found.port - WIREGUARD_PORT
-    ports = [port for by in (0, shift) for each in published if 0 < (port := each.port + by) < 65536]
-    return tuple(dict.fromkeys((*(Endpoint(found.host, port) for port in ports), *published)))
+    shift = code_endpoint.port - WIREGUARD_PORT
+    ports = [each.port for each in published] + [each.port + shift for each in published]
+    same_host = (Endpoint(code_endpoint.host, port) for port in ports if 0 < port < 65536)
+    return tuple(dict.fromkeys((*same_host, *published)))
 
 
-def tunnel_endpoints(found: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
+def tunnel_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The same for the member's WireGuard port."""
-    if found is None or not published:
+    if code_endpoint is None or not published:
         return published
-    same_host = (Endpoint(found.host, each.port) for each in published)
-    return tuple(dict.fromkeys((found, *same_host, *published)))
+    same_host = (Endpoint(code_endpoint.host, each.port) for each in published)
+    return tuple(dict.fromkeys((code_endpoint, *same_host, *published)))

@@ -16,13 +16,9 @@ _NAME = re.compile(
 _FORM = re.compile(r"(?:\[(?P<v6>[0-9A-Fa-f:.]+)\]|(?P<host>[^:\[\]]+)):(?P<port>[0-9]{1,5})\Z")
 
 
-_PRIVATE = [
-    ip_network(network)
-    for network in (
-        *("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "127.0.0.0/8"),
-        *("fc00::/7", "fe80::/10", "::1/128"),
-    )
-]
+_PRIVATE_IPV4 = ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16", "127.0.0.0/8")
+_PRIVATE_IPV6 = ("fc00::/7", "fe80::/10", "::1/128")
+_PRIVATE = [ip_network(network) for network in (*_PRIVATE_IPV4, *_PRIVATE_IPV6)]
 """The networks of RFC 1918, 6598, 3927 and 4193, and loopback and link-local addresses."""
 
 
@@ -40,24 +36,24 @@ class Endpoint:
 
 def parse_endpoint(text: str) -> Endpoint:
     """Parse an endpoint. A literal address gets its canonical form. Raises `RemoteError`."""
-    found = _FORM.match(text)
-    port = int(found["port"]) if found is not None else 0
-    if found is None or not 0 < port < 65536:
+    parts = _FORM.match(text)
+    port = int(parts["port"]) if parts is not None else 0
+    if parts is None or not 0 < port < 65536:
         raise RemoteError("bad-endpoint", f"{text!r} is not an endpoint", "write host:port, or [address]:port for IPv6")
-    host = found["v6"] or found["host"]
+    host = parts["v6"] or parts["host"]
     address = _address(host)
     if address is None:
         # A name of only digits and dots is refused, because resolvers would take it for an address.
-        if found["v6"] or not _NAME.match(host) or re.fullmatch(r"[0-9.]+", host):
-            raise RemoteError("bad-endpoint", f"{text!r} is neither an address nor a host name") from None
+        if parts["v6"] or not _NAME.match(host) or re.fullmatch(r"[0-9.]+", host):
+            raise RemoteError("bad-endpoint", f"{text!r} is neither an address nor a host name")
         return Endpoint(host.lower(), port)
-    if bool(found["v6"]) != (address.version == 6):
+    if bool(parts["v6"]) != (address.version == 6):
         raise RemoteError("bad-endpoint", f"{text!r}: only an IPv6 address has brackets, and it needs them")
     return Endpoint(str(address), port)
 
 
 def is_dialable(host: str) -> bool:
-    """Whether a host could listen at this address, as far as the address tells. Always true for host names."""
+    """Whether a host could listen at this address, judging by the address alone. Always true for host names."""
     address = _address(host)
     return address is None or not (address.is_multicast or address.is_unspecified)
 

@@ -1,16 +1,15 @@
 """Keys: Ed25519 identities, X25519 key pairs for WireGuard and CURVE, and secrets that are never printed.
 
 The sources are RFC 7748 and RFC 8032. libsodium does the computations. It refuses keys and points of small order, and
-signatures that were made from others by adding the order of the group. Keys that may sign are also checked when they
-are read.
+signatures that were made from others by adding the order of the group. `check_ed25519` also checks public keys
+when a document is parsed.
 """
 
 from __future__ import annotations
 
 import hashlib
 import hmac
-from base64 import b32encode, standard_b64decode, standard_b64encode
-from binascii import a2b_base64, b2a_base64
+from base64 import b32encode, standard_b64decode, standard_b64encode, urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
 from typing import NewType, final
 from weakref import WeakValueDictionary
@@ -29,7 +28,6 @@ from smeg.errors import RemoteError
 NodeKey = NewType("NodeKey", bytes)
 """A node's Ed25519 public key, 32 bytes. It names the node in every map. Keys are ordered by their bytes."""
 
-_SETS: WeakValueDictionary[int, frozenset[NodeKey]] = WeakValueDictionary()
 KEY_BYTES = 32
 SIGNATURE_BYTES = 64
 Entropy = Callable[[int], bytes]
@@ -37,18 +35,17 @@ Entropy = Callable[[int], bytes]
 
 _P = 2**255 - 19
 _D = -121665 * pow(121666, -1, _P) % _P
-_TO_URL = bytes.maketrans(b"+/", b"-_")
-FROM_URL = bytes.maketrans(b"-_", b"+/")
-"""From the URL-safe base64 alphabet to the standard one."""
+"""The parameters of the curve edwards25519 (RFC 8032, 5.1)."""
+_INTERNED: WeakValueDictionary[int, frozenset[NodeKey]] = WeakValueDictionary()
 
 
 def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
-    """The one object for this set in the whole process. Thousands of simulated nodes think the same members dead, so
-    they share the set."""
-    known = _SETS.get(hash(keys))
-    if known is not None and known == keys:
-        return known
-    _SETS[hash(keys)] = keys
+    """An equal set that the whole process shares. This saves memory when thousands of simulated nodes list the same
+    dead members."""
+    shared = _INTERNED.get(hash(keys))
+    if shared is not None and shared == keys:
+        return shared
+    _INTERNED[hash(keys)] = keys
     return keys
 
 
@@ -85,13 +82,13 @@ def new_secret(entropy: Entropy) -> Secret:
 
 def node_key(seed: Secret) -> NodeKey:
     """The Ed25519 public key of a seed."""
-    public, _ = crypto_sign_seed_keypair(_whole(seed))
+    public, _ = crypto_sign_seed_keypair(_key_bytes(seed))
     return NodeKey(public)
 
 
 def sign(seed: Secret, message: bytes) -> bytes:
     """An Ed25519 signature, 64 bytes."""
-    _, private = crypto_sign_seed_keypair(_whole(seed))
+    _, private = crypto_sign_seed_keypair(_key_bytes(seed))
     return crypto_sign(message, private)[:SIGNATURE_BYTES]
 
 
@@ -109,7 +106,7 @@ def verify(key: bytes, signature: bytes, message: bytes) -> bool:
 
 def x25519_public(secret: Secret) -> bytes:
     """The X25519 public key, 32 bytes, as WireGuard and CURVE use it."""
-    return crypto_scalarmult_base(_whole(secret))
+    return crypto_scalarmult_base(_key_bytes(secret))
 
 
 def possession(secret: Secret, other: bytes, message: bytes) -> bytes:
@@ -121,13 +118,13 @@ def possession(secret: Secret, other: bytes, message: bytes) -> bytes:
     if len(other) != KEY_BYTES:
         raise RemoteError("bad-key", f"an X25519 key has {KEY_BYTES} bytes, not {len(other)}")
     try:
-        shared = crypto_scalarmult(_whole(secret), other)
+        shared = crypto_scalarmult(_key_bytes(secret), other)
     except CryptoError as error:
         raise RemoteError("bad-key", "the X25519 key has a small order, so it proves nothing") from error
     return hashlib.blake2b(message, key=shared, digest_size=32, person=b"smeg-possession").digest()
 
 
-def _whole(secret: Secret) -> bytes:
+def _key_bytes(secret: Secret) -> bytes:
     """The bytes of a secret key. Raises `ValueError` if there are too few or too many."""
     value = secret.reveal()
     if len(value) != KEY_BYTES:
@@ -160,15 +157,14 @@ def base32(data: bytes) -> str:
 
 def base64(data: bytes) -> str:
     """URL-safe base64 without padding: the form of bytes in JSON."""
-    return b2a_base64(data, newline=False).translate(_TO_URL).rstrip(b"=").decode()
+    return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
 def from_base64(text: str) -> bytes:
     """Inverse of `base64`. It is strict, and accepts only the canonical text of some bytes. Raises `ValueError`."""
-    encoded = text.encode("ascii")
-    data = a2b_base64(encoded.translate(FROM_URL) + b"=" * (-len(encoded) % 4))
-    # Decoding skips foreign letters and surplus bits at the end. Then the decoded bytes encode to another text.
-    if b2a_base64(data, newline=False).translate(_TO_URL).rstrip(b"=") != encoded:
+    data = urlsafe_b64decode(text + "=" * (-len(text) % 4))
+    # Decoding skips characters outside the alphabet, and surplus bits at the end. Encoding again reveals both.
+    if base64(data) != text:
         raise ValueError("not canonical base64")
     return data
 

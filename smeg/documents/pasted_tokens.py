@@ -1,12 +1,14 @@
 """Finds the token in pasted text. It may be wrapped, indented, quoted in a mail or in JSON, or between other words.
 
-Only the characters are looked at here. `tokens.py` reads the contents of a token.
+`tokens.py` then parses the token.
 """
 
 from __future__ import annotations
 
 import re
 from base64 import urlsafe_b64decode
+from itertools import accumulate
+from math import ceil
 
 from smeg.decoding import straight
 
@@ -30,24 +32,23 @@ def typed(text: str) -> str:
 def bare_token(text: str) -> str:
     """The token in a text, without anything around it. If there is no whole one, the part that looks most like a
     token."""
-    joined, ends = "", set()
-    for word in _BETWEEN.split(typed(text)):
-        joined += word
-        ends.add(len(joined))
-    for found in re.finditer(re.escape(HEAD), joined):
-        token = joined[found.start() :]
+    words = _BETWEEN.split(typed(text))
+    joined = "".join(words)
+    word_ends = set(accumulate(map(len, words)))
+    for candidate in re.finditer(re.escape(HEAD), joined):
+        token = joined[candidate.start() :]
         length = token_length(token)
         # A token has to end where a word ends. Otherwise the surplus letters may be damage.
-        if length is not None and length <= len(token) and found.start() + length in ends:
+        if length is not None and candidate.start() + length in word_ends:
             return token[:length]
     head = _ANY_HEAD.search(joined)
     return joined[head.start() :] if head is not None else joined
 
 
 def token_length(token: str) -> int | None:
-    """The length of a token in characters, as the token itself says. None if there are too few characters to tell."""
-    begins = token[len(HEAD) : len(HEAD) + 4]
-    if not token.startswith(HEAD) or re.fullmatch(r"[A-Za-z0-9_-]{4}", begins) is None:
+    """The length of a token in characters, according to its length field. None if that field is incomplete."""
+    first_group = token[len(HEAD) : len(HEAD) + 4]
+    if not token.startswith(HEAD) or re.fullmatch(r"[A-Za-z0-9_-]{4}", first_group) is None:
         return None
-    content = int.from_bytes(urlsafe_b64decode(begins)[:2], "big")
-    return len(HEAD) + -(-(OVERHEAD + content) * 4 // 3)
+    content_bytes = int.from_bytes(urlsafe_b64decode(first_group)[:2], "big")
+    return len(HEAD) + ceil((OVERHEAD + content_bytes) * 4 / 3)

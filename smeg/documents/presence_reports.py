@@ -14,9 +14,9 @@ from smeg.documents.keys import from_base64
 DAY = 24 * 3600
 """seconds."""
 MAX_NAMED_UP = 4
-"""members that are up and that a node names."""
+"""members in a report that are up."""
 MAX_NAMED = 12
-"""members that a node names in all, including those between them that are off."""
+"""members in a report, including those that are off."""
 KEY_PREFIX_BYTES = 8
 """bytes of a node's key that stand for it."""
 MAX_DAY = 2**16 - 1
@@ -31,11 +31,11 @@ class PresenceReport:
     day: int
     """The day on which the node wrote this, in days since 1970."""
     since: int
-    """The day since which the node has never been off for long."""
+    """The day since which the node has been up, apart from short interruptions."""
     seen: dict[bytes, int] = field(default_factory=dict)
-    """The members that come next after the node in the order of keys: beginning of the key → day on which the node last
-    saw it. `MAX_NAMED_UP` of them are up. If there are fewer, the node names itself last. Empty if the node does not
-    say."""
+    """By key prefix: the day on which the node last saw a member. The members are those that follow the node in the
+    order of keys, until `MAX_NAMED_UP` of them are up. If the mesh has fewer, the node names itself last. May be
+    empty."""
 
     def packed(self) -> bytes:
         seen = (_NAMED.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())

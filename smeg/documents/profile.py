@@ -1,4 +1,4 @@
-"""The profile of a node: the alias, the description and the services that its user tells the other members.
+"""The profile of a node: the alias, the description and the services that its user publishes.
 
 The format is checked strictly when a profile is made and when it is read. It is a part of the node's record and of its
 `mesh.json`. Empty fields are left out in both. Nothing here knows whether another node has the same alias.
@@ -28,8 +28,8 @@ MAX_PROFILE = 1536
 """bytes of the whole profile as JSON."""
 PROTOCOLS = ("tcp", "udp")
 FIELDS = ("alias", "description", "services", "text")
-"""The fields of a record that make up the profile. If some releases cannot show the whole description, `text` has all
-of it, and `description` the part that every release can show."""
+"""The fields of a record that make up the profile. If some releases would refuse the description, `text` has all of it,
+and `description` has the part that every release accepts."""
 
 LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
 """A label of a host name (RFC 1123, 2.1), in lower case."""
@@ -70,6 +70,15 @@ class Service:
         """The name and protocol. A node has at most one service for each pair."""
         return self.name, self.protocol
 
+    def fields(self) -> dict[str, Any]:
+        """The fields for a record, without those that have their default."""
+        fields: dict[str, Any] = {"name": self.name, "port": self.port}
+        if self.protocol != "tcp":
+            fields["protocol"] = self.protocol
+        if self.text:
+            fields["text"] = list(self.text)
+        return fields
+
     def json(self) -> dict[str, Any]:
         """The service in the form that users see."""
         return {"name": self.name, "port": self.port, "protocol": self.protocol, "text": list(self.text)}
@@ -97,7 +106,7 @@ class NodeProfile:
         if len(keys) > MAX_SERVICES:
             raise ValueError(f"{len(keys)} services; the limit is {MAX_SERVICES}")
         if keys != sorted(set(keys)):
-            raise ValueError("the services are not different ones, in order")
+            raise ValueError("the services are not sorted, or one is listed twice")
         if len(orjson.dumps(self.fields())) > MAX_PROFILE:
             raise ValueError(f"alias, description and services have more than {MAX_PROFILE} bytes in all")
 
@@ -107,25 +116,17 @@ class NodeProfile:
         return replace(self, services=tuple(sorted((*others, service), key=lambda each: each.name_and_protocol)))
 
     def fields(self) -> dict[str, Any]:
-        """The fields for a record. Empty fields are left out, and so are the defaults of services."""
-        plain = _plain(self.description)
+        """The fields for a record. Empty fields are left out."""
+        printable = _printable_everywhere(self.description)
         texts = {
             "alias": self.alias,
-            "description": plain,
-            "text": self.description if plain != self.description else "",
+            "description": printable,
+            "text": self.description if printable != self.description else "",
         }
-        found: dict[str, Any] = {name: text for name, text in texts.items() if text}
+        fields: dict[str, Any] = {name: text for name, text in texts.items() if text}
         if self.services:
-            found["services"] = [
-                {
-                    "name": service.name,
-                    "port": service.port,
-                    **({"protocol": service.protocol} if service.protocol != "tcp" else {}),
-                    **({"text": list(service.text)} if service.text else {}),
-                }
-                for service in self.services
-            ]
-        return found
+            fields["services"] = [service.fields() for service in self.services]
+        return fields
 
     def json(self) -> dict[str, Any]:
         """The profile in the form that users see, with its empty fields."""
@@ -133,9 +134,9 @@ class NodeProfile:
         return {"alias": self.alias, "description": self.description, "services": services}
 
 
-def _plain(description: str) -> str:
-    """The part of a description that all releases take for printable. A release refuses a whole record for one
-    character that it takes for unprintable."""
+def _printable_everywhere(description: str) -> str:
+    """The part of a description that all releases consider printable. A release refuses a whole record for one
+    character that its version of Unicode does not know."""
     if description.isascii():
         return description
     return "".join(
@@ -153,19 +154,20 @@ def read_profile(fields: Mapping[str, object]) -> NodeProfile:
     """Read the profile in the fields of a record. Other fields are ignored. Raises `ValueError`."""
     if not any(name in fields for name in FIELDS):
         return BLANK
-    alias, description = (fields.get(name, "") for name in FIELDS[:2])
+    alias = fields.get("alias", "")
+    description = fields.get("description", "")
     if not isinstance(alias, str):
         raise ValueError("the alias is not text")
     if not isinstance(description, str):
         raise ValueError("the description is not text")
     if legible(description) != description:
         raise ValueError("the description holds characters that other releases refuse")
-    whole = fields.get("text")
+    full_text = fields.get("text")
     services = fields.get("services", [])
     if not isinstance(services, list) or len(services) > MAX_SERVICES:
         raise ValueError(f"the services are not a list of at most {MAX_SERVICES}")
-    if isinstance(whole, str) and _plain(whole) == description:
-        description = whole
+    if isinstance(full_text, str) and _printable_everywhere(full_text) == description:
+        description = full_text
     return NodeProfile(alias, description, tuple(read_service(service) for service in services))
 
 

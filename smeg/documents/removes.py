@@ -1,6 +1,6 @@
 """Documents of the kind `remove`: leaves, evictions, and everything else that admins sign for the whole mesh.
 
-| Type | What it says | The key under which replicas keep it |
+| Type | What it says | Its key in the replica |
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
 | `NodeEviction` | An admin evicts a node. | that of the node |
@@ -12,7 +12,10 @@
 | `HistoryList` | These entries belong to the history of the mesh. | `history_list_key` |
 
 They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
-they evict nodes that do not exist. `admin_documents` signs them.
+they evict nodes that do not exist. `admin_documents.py` signs them.
+
+A new type needs a class and a key function here, a case in `_with_real_type`, and a function that signs it. Replicas
+then store it without further changes, and the other actors find it in `AuthorityChanged.admin_documents`.
 """
 
 from __future__ import annotations
@@ -48,7 +51,7 @@ class Action(StrEnum):
 class Remove:
     document: Document = field(repr=False)
     node: NodeKey
-    """The key under which replicas keep it."""
+    """The key under which replicas store it."""
     serial: int
     """In leaves and evictions, the serial number of the last certificate that ends. Otherwise a version."""
     at: int = 0
@@ -70,8 +73,7 @@ class Leave(Remove):
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        """Of two leaves of one node, the bigger one counts: that of the later certificate, then the later leave, then
-        the one with the lower hash."""
+        """Of two leaves of one node, the one with the greater order counts."""
         return self.serial, self.counter, lower_hash_wins(self.hash)
 
     def covers(self, serial: int, counter: int) -> bool:
@@ -88,19 +90,19 @@ class AdminDocument(Remove):
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        """Of two documents under one key, the bigger one counts: the one for which the key was made, then the one with
-        the higher serial number, then the one with the lower hash."""
+        """Of two documents under one key, the one with the greater order counts. A plain eviction cannot replace a
+        document for which the key was made."""
         owns_key = isinstance(self, AdminChange) or self.subject != self.node
         return owns_key, self.serial, lower_hash_wins(self.hash)
 
     def expected_key(self, signer: bytes) -> NodeKey:
-        """The key under which it has to be kept. `signer` is the key of the admin that signed it."""
+        """The key under which it has to be stored. `signer` is the key of the admin that signed it."""
         return self.node
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Revocation(AdminDocument):
-    """An eviction or an `InviteEnd`. Both end an invitation, and list the nodes that stay all the same."""
+    """An eviction or an `InviteEnd`. Both end an invitation, and list the nodes that stay nevertheless."""
 
     invite: bytes
     """Hash of the invitation. Empty if an evicted node had joined without one."""
@@ -128,7 +130,7 @@ class NodeEviction(Revocation):
     def reason(self) -> str:
         """The reason that the admin gave. Empty if it is not printable here: the eviction counts anyway."""
         try:
-            return self.document.fields().text("reason", MAX_EVICTION_REASON, "")
+            return self.document.fields().text("reason", MAX_EVICTION_REASON, default="")
         except RemoteError:
             return ""
 
@@ -168,8 +170,9 @@ class AdminChange(AdminDocument):
     still_valid: frozenset[bytes]
     """The first 8 bytes of the hashes of the removed admin's documents that stay valid."""
     part: int
+    """The number of this document, starting at 0."""
     parts: int
-    """The number of this document, from 0 on, and how many documents the admin change has. They count only together."""
+    """The number of documents of the admin change. They count only together."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,7 +180,7 @@ class Confirmation(AdminDocument):
     members: frozenset[bytes]
     """The first 8 bytes of the keys of the confirmed members."""
     part: int
-    """The number of this list, from 1 on."""
+    """The number of this list, starting at 1."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return confirmation_key(signer, self.part)
@@ -250,100 +253,108 @@ def read_remove(document: Document, fields: Fields | None = None) -> Leave | Adm
     except ValueError as error:
         raise RemoteError("malformed", f"the removal cannot be read: {error}") from error
     if action is Action.LEAVE:
-        return Leave(**_common(document, fields), counter=fields.integer("counter", 1, MAX_COUNTER))
-    return _typed(read_as_eviction(document, fields), fields)
+        return Leave(**_remove_attributes(document, fields), counter=fields.integer("counter", 1, MAX_COUNTER))
+    return _with_real_type(read_as_eviction(document, fields), fields)
 
 
 def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEviction:
     """Parse any document of an admin as a release does that does not know its type. Raises `RemoteError`."""
     fields = fields or document.fields()
-    common, blob = _common(document, fields), fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
+    common = _remove_attributes(document, fields)
+    listed = fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
     subject = fields.signer("evicted") if "evicted" in fields else common["node"]
-    return (NodeEviction if subject == common["node"] else LastingEviction)(
+    eviction_type = NodeEviction if subject == common["node"] else LastingEviction
+    return eviction_type(
         **common,
         by=fields.digest("by"),
         subject=subject,
         invite=fields.optional_digest("invite"),
-        staying=frozenset(blob[at : at + PREFIX_BYTES] for at in range(0, len(blob), PREFIX_BYTES)),
+        staying=frozenset(listed[at : at + PREFIX_BYTES] for at in range(0, len(listed), PREFIX_BYTES)),
         closed=fields.flag("closed"),
     )
 
 
-def recognise_history_list(found: AdminDocument, signer: bytes) -> AdminDocument:
+def recognise_history_list(document: AdminDocument, signer: bytes) -> AdminDocument:
     """The document as a `HistoryList`, if it is one. No field says so: only its key does, which depends on the key of
     the admin that signed it."""
-    if type(found) is NodeEviction and not found.invite and found.node in _history_list_keys(signer):
-        return HistoryList(**_base(found), entries=found.staying)
-    return found
+    if type(document) is NodeEviction and not document.invite and document.node in _history_list_keys(signer):
+        return HistoryList(**_admin_attributes(document), entries=document.staying)
+    return document
 
 
-def _common(document: Document, fields: Fields) -> dict[str, Any]:
+def _remove_attributes(document: Document, fields: Fields) -> dict[str, Any]:
     return {
         "document": document,
         "node": fields.signer("node"),
         "serial": fields.integer("serial", 0, MAX_SERIAL),
-        "at": fields.integer("at", 0, MAX_TIME, 0),
+        "at": fields.integer("at", 0, MAX_TIME, default=0),
     }
 
 
-def _base(found: AdminDocument) -> dict[str, Any]:
-    return {each.name: getattr(found, each.name) for each in dataclass_fields(AdminDocument)}
+def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
+    """The attributes that all types of `AdminDocument` share."""
+    return {each.name: getattr(document, each.name) for each in dataclass_fields(AdminDocument)}
 
 
-def _typed(found: NodeEviction, fields: Fields) -> AdminDocument:
+def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
     """Give a document its type, by the fields that later releases have added. Only a `Revocation` ends an
     invitation."""
-    base, listed = _base(found), found.staying
-    admin, appoints = fields.blob("admin", MAX_DOCUMENT), fields.flag("appoints")
-    part, parts = fields.integer("part", 0, MAX_PARTS - 1, 0), fields.integer("parts", 1, MAX_PARTS, 1)
-    confirms = fields.integer("confirms", 0, MAX_PARTS, 0)
+    base = _admin_attributes(eviction)
+    listed = eviction.staying
+    admin = fields.blob("admin", MAX_DOCUMENT)
+    appoints = fields.flag("appoints")
+    part = fields.integer("part", 0, MAX_PARTS - 1, default=0)
+    parts = fields.integer("parts", 1, MAX_PARTS, default=1)
+    confirms = fields.integer("confirms", 0, MAX_PARTS, default=0)
     if admin:
         # Removed admins can sign admin changes, too. So these evict nobody, whatever their other fields say.
-        base["subject"] = found.node
+        base["subject"] = eviction.node
         return AdminChange(**base, admin=admin, appoints=appoints, still_valid=listed, part=part, parts=parts)
     if confirms:
         return Confirmation(**base, members=listed, part=confirms)
-    if not isinstance(found, LastingEviction):
-        return found
-    if found.invite:
-        is_end = found.subject == cancellation_key(found.invite)
-        return InviteEnd(**base, invite=found.invite, staying=listed, closed=found.closed) if is_end else found
+    if not isinstance(eviction, LastingEviction):
+        return eviction
+    if eviction.invite:
+        is_end = eviction.subject == cancellation_key(eviction.invite)
+        return InviteEnd(**base, invite=eviction.invite, staying=listed, closed=eviction.closed) if is_end else eviction
     try:
-        setting, value = fields.text("setting", MAX_SETTING, ""), fields.blob("value", MAX_DOCUMENT)
+        setting = fields.text("setting", MAX_SETTING, default="")
+        value = fields.blob("value", MAX_DOCUMENT)
     except RemoteError:
         # Release 2 does not know these fields and accepts the document. Members must agree.
-        return found
-    is_setting = setting and found.subject == setting_key(setting, found.serial, part)
-    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts) if is_setting else found
+        return eviction
+    is_setting = setting and eviction.subject == setting_key(setting, eviction.serial, part)
+    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts) if is_setting else eviction
 
 
 # Keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as evicted.
 
 
 def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """The key under which an admin keeps a document that no other admin can replace. `invite` is the hash of the
+    """The key under which an admin stores a document that no other admin can replace. `invite` is the hash of the
     invitation that it ends, or empty."""
-    return _key("smeg-evict", subject + by + invite)
+    return _derive_key("smeg-evict", subject + by + invite)
 
 
 def cancellation_key(invite: bytes) -> NodeKey:
     """The subject of an `InviteEnd`."""
-    return _key("smeg-cancel", invite)
+    return _derive_key("smeg-cancel", invite)
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Each version leaves the parts of the one before in place."""
-    return _key("smeg-setting", bytes([version % 2, part]) + setting.encode())
+    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays
+    complete."""
+    return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
 def confirmation_key(by: bytes, part: int) -> NodeKey:
-    """The key under which an admin keeps a list of confirmed members."""
-    return _key("smeg-confirm", by + bytes([part]))
+    """The key of an admin's list of confirmed members."""
+    return _derive_key("smeg-confirm", by + bytes([part]))
 
 
 def history_list_key(by: bytes, part: int) -> NodeKey:
-    """The key under which an admin keeps a list of entries of the history."""
-    return _key("smeg-history", by + bytes([part]))
+    """The key of an admin's list of entries of the history."""
+    return _derive_key("smeg-history", by + bytes([part]))
 
 
 @lru_cache(maxsize=64)
@@ -352,10 +363,10 @@ def _history_list_keys(by: bytes) -> frozenset[NodeKey]:
 
 
 def admin_change_key(admin: bytes, by: bytes, appoints: bool, part: int | None = None) -> NodeKey:
-    """The key under which an admin change is kept. There is one for each pair of admins, so no admin can replace what
+    """The key of an admin change. There is one for each pair of admins, so no admin can replace what
     another has signed."""
-    return _key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
+    return _derive_key("smeg-ruling", admin + by + bytes([appoints] if part is None else [appoints, part]))
 
 
-def _key(purpose: str, about: bytes) -> NodeKey:
+def _derive_key(purpose: str, about: bytes) -> NodeKey:
     return node_key(Secret(blake2b(about, digest_size=32, person=purpose.encode()).digest()))

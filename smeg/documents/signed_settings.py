@@ -33,7 +33,7 @@ class Setting:
     at: int
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
-    """Of two settings with the same version, the one with the bigger value counts."""
+    """Of two settings with the same version, the one with the greater `tie_break` counts."""
 
 
 def seal_setting(
@@ -56,17 +56,17 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
     for part in documents:
         if isinstance(part, SettingPart):
             signed[part.setting, part.serial, part.by, part.at, part.parts].append(part)
-    found: defaultdict[str, list[Setting]] = defaultdict(list)
+    by_name: defaultdict[str, list[Setting]] = defaultdict(list)
     for (name, version, by, at, count), parts in signed.items():
         if len(parts) == count:
             parts.sort(key=lambda part: part.part)
             value = b"".join(part.value for part in parts)
-            found[name].append(Setting(name, version, value, by, at, parts[0].hash))
-    for each in found.values():
-        each.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
-    return dict(found)
+            by_name[name].append(Setting(name, version, value, by, at, parts[0].hash))
+    for settings in by_name.values():
+        settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)
+    return dict(by_name)
 
 
 def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
     """The version of each setting that counts."""
-    return {name: found[0] for name, found in versions(documents).items()}
+    return {name: settings[0] for name, settings in versions(documents).items()}

@@ -2,7 +2,7 @@
 
 A token is `smeg1.` and the base64 of `length (2 bytes) ‖ checksum (6 bytes) ‖ JSON`. The JSON holds the mesh's name,
 endpoints to dial with their CURVE keys, the certificates of the admin and of the invite, and the seed of the invite's
-key. So a token is a secret. `docs/tokens.md` has test vectors. The peer that lets the node in judges whether the
+key. So a token is a secret. `docs/tokens.md` has test vectors. The peer that lets the node in checks whether the
 token has expired or was used up.
 """
 
@@ -137,7 +137,7 @@ def _contact(entry: object) -> Contact:
 
 
 def _content(text: str) -> bytes:
-    """The JSON in a token, as bytes. Raises `LocalError`, which tells one kind of damage from another."""
+    """The JSON in a token, as bytes. Raises `LocalError`, with a code for each kind of damage."""
     if not text:
         raise LocalError("token-empty", "no token was given", "paste the whole line that `smeg-cli invite` printed")
     if not text.startswith(HEAD):
@@ -151,21 +151,23 @@ def _content(text: str) -> bytes:
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
         )
     coded = text[len(HEAD) :]
-    if strange := re.search(r"[^A-Za-z0-9_-]", coded):
-        message = f"this token contains {strange[0]!r}, which cannot be in a token"
+    if foreign := re.search(r"[^A-Za-z0-9_-]", coded):
+        message = f"this token contains {foreign[0]!r}, which cannot be in a token"
         raise LocalError("token-damaged", message, "copy it again, exactly")
     # The token is first decoded leniently, because it may have been cut anywhere, even inside a base64 group.
-    whole = _lenient(coded)
+    decoded = _decode_leniently(coded)
     expected = token_length(text)
     if expected is None or len(text) < expected:
-        known = f": {len(text)} of {expected} characters" if expected is not None else ""
-        raise LocalError("token-cut", f"this token is cut short{known}", "copy all of it")
-    checksum, content = whole[OVERHEAD - CHECKSUM_BYTES : OVERHEAD], whole[OVERHEAD:]
-    if len(text) > expected or base64(whole) != coded or _checksum(content) != checksum:
+        lengths = f": {len(text)} of {expected} characters" if expected is not None else ""
+        raise LocalError("token-cut", f"this token is cut short{lengths}", "copy all of it")
+    checksum = decoded[OVERHEAD - CHECKSUM_BYTES : OVERHEAD]
+    content = decoded[OVERHEAD:]
+    if len(text) > expected or base64(decoded) != coded or _checksum(content) != checksum:
         raise LocalError("token-altered", "this token is damaged: its checksum is wrong", "copy it again, exactly")
     return content
 
 
-def _lenient(coded: str) -> bytes:
-    usable = coded[: len(coded) - (1 if len(coded) % 4 == 1 else 0)]
+def _decode_leniently(coded: str) -> bytes:
+    # A single character of a base64 group has less than one byte.
+    usable = coded[:-1] if len(coded) % 4 == 1 else coded
     return urlsafe_b64decode(usable + "=" * (-len(usable) % 4))

@@ -25,12 +25,12 @@ class MembersChanged:
     quarantined: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that are not members because more nodes have used their invite than it allows."""
     own_verdict: str = "member"
-    """The state of this node itself according to its replica: see `roster.Verdict`."""
+    """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
-    """The members of the snapshot before that are no longer members. The reason of each is `leave`, `evict`, or another
-    `roster.Verdict`."""
+    """The members of the previous snapshot that are no longer members, each with the reason: `leave`, `evict`, or its
+    verdict."""
     expired: frozenset[NodeKey] = frozenset()
-    """Nodes whose certificates have expired. A node with a clock that is behind still takes them for members."""
+    """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class DateChanged:
 
 @dataclass(frozen=True, slots=True)
 class RoleFound:
-    """The reason for this node's role, if its record does not contain it."""
+    """Why this node is a peer or a client, for `status`. Only needed if its record does not contain the reason."""
 
     mesh: str
     version: int
@@ -102,12 +102,12 @@ class RootDiffers:
 
 @dataclass(frozen=True, slots=True)
 class Learned:
-    """Signed documents that are new on this node. They are kept on disk exactly as they are."""
+    """Save signed documents that are new on this node. There is no answer."""
 
     mesh: str
     documents: tuple[bytes, ...]
     obsolete: tuple[bytes, ...] = ()
-    """The hashes of documents that the new ones replace."""
+    """The hashes of the documents to delete first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +147,7 @@ class AlarmOver:
 
 @dataclass(frozen=True, slots=True)
 class HistoryAsked:
-    """An admin's node wants to list the entries of the history."""
+    """An admin's node asks for the ids of the history's entries, to sign them. The answer is `HistoryKnown`."""
 
     mesh: str
 

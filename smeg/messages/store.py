@@ -19,7 +19,7 @@ class Loaded:
     problems: tuple[Problem, ...] = ()
     """The files that were damaged, and what was done about them."""
     ended: tuple[Ended, ...] = ()
-    """Meshes that have ended on this node, as long as a person should know it."""
+    """Meshes that have ended on this node since it last entered one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +45,11 @@ class SaveOwn:
 
 @dataclass(frozen=True, slots=True)
 class ForgetMesh:
+    """Delete the keys and documents of a mesh. The answer is `MeshForgotten`."""
+
     mesh: str
     ended: Ended | None = None
-    """The reason to remember, if the mesh ended without being asked to."""
+    """The reason to show in `status`, if the user of this node has not asked for it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +73,7 @@ class MeshForgotten:
 
 @dataclass(frozen=True, slots=True)
 class StoreFailed:
-    """An error of the disk. `mesh` is empty if the error is not about a single mesh."""
+    """Reading or writing the data of a mesh has failed. The Store actor goes on."""
 
     mesh: str
     problem: Problem
@@ -100,7 +102,7 @@ class TakeBackup:
 
 @dataclass(frozen=True, slots=True)
 class NoteBackup:
-    """The keys of these meshes now exist in another place, too. The answer is a `Reply`."""
+    """The keys of these meshes are now in a backup. The answer is a `Reply`."""
 
     ticket: int
     meshes: tuple[str, ...]

@@ -6,8 +6,7 @@ that is the same with the one before. Equal lists of keys, and equal rings, are 
 
 from __future__ import annotations
 
-from array import array
-from bisect import bisect_left, insort
+from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from hashlib import blake2b
@@ -25,21 +24,18 @@ from smeg.model.rings import NOBODY, Rings
 from smeg.model.role_reasons import METERED
 from smeg.wire import CALM_SINCE, END_TO_END_SINCE
 
-FEW = 16
-"""changes of a sorted list that are made one by one. For more changes the list is sorted again."""
 V = TypeVar("V")
 
 
 class Moves:
     """The difference between two lists of keys. It translates bitmaps of one list into bitmaps of the other."""
 
-    __slots__ = ("come", "gone")
-
     def __init__(self, before: Ranks, after: Ranks) -> None:
-        new, old = set(after.keys), set(before.keys)
-        self.gone = array("I", sorted(rank for key in old - new if (rank := before.rank(key)) is not None)[::-1])
+        old = set(before.keys)
+        new = set(after.keys)
+        self.gone = sorted((bisect_left(before.keys, key) for key in old - new), reverse=True)
         """Ranks of the removed keys in the old list, highest first."""
-        self.come = array("I", sorted(rank for key in new - old if (rank := after.rank(key)) is not None))
+        self.come = sorted(bisect_left(after.keys, key) for key in new - old)
         """Ranks of the added keys in the new list, lowest first."""
 
     def translate(self, bits: int) -> int:
@@ -47,9 +43,11 @@ class Moves:
         if not bits:
             return 0
         for rank in self.gone:
-            bits = bits & ((1 << rank) - 1) | bits >> rank + 1 << rank
+            lower = bits & ((1 << rank) - 1)
+            bits = ((bits >> (rank + 1)) << rank) | lower
         for rank in self.come:
-            bits = bits & ((1 << rank) - 1) | bits >> rank << rank + 1
+            lower = bits & ((1 << rank) - 1)
+            bits = ((bits >> rank) << (rank + 1)) | lower
         return bits
 
 
@@ -57,7 +55,7 @@ class Ranks:
     """A sorted list of keys. The rank of a key is its index, and in a bitmap of the list the bit with that number
     stands for the key. Made by `of`, which returns the same object for equal lists."""
 
-    _known: ClassVar[WeakValueDictionary[tuple[bytes, int], Ranks]] = WeakValueDictionary()
+    _instances: ClassVar[WeakValueDictionary[tuple[bytes, int], Ranks]] = WeakValueDictionary()
 
     def __init__(self, keys: tuple[NodeKey, ...], tag: bytes) -> None:
         self.keys = keys
@@ -74,24 +72,19 @@ class Ranks:
     def of(cls, keys: tuple[NodeKey, ...]) -> Ranks:
         """`keys` have to be sorted."""
         tag = blake2b(b"".join(keys), digest_size=8).digest()
-        known = cls._known.get((tag, len(keys)))
-        if known is None:
-            known = cls._known[tag, len(keys)] = cls(keys, tag)
-        return known
+        ranks = cls._instances.get((tag, len(keys)))
+        if ranks is None:
+            ranks = cls._instances[tag, len(keys)] = cls(keys, tag)
+        return ranks
 
-    def change(self, come: Collection[NodeKey], gone: Collection[NodeKey]) -> Ranks:
-        """The list with the keys `come` added and `gone` removed. `come` must not be in the list, and `gone` must
-        be."""
-        if not come and not gone:
+    def change(self, added: Collection[NodeKey], removed: Collection[NodeKey]) -> Ranks:
+        """`added` must not be in the list, and `removed` must be."""
+        if not added and not removed:
             return self
-        if len(come) + len(gone) > FEW:
-            return Ranks.of(tuple(sorted({*self.keys, *come} - {*gone})))
         keys = list(self.keys)
-        for key in gone:
+        for key in removed:
             del keys[bisect_left(keys, key)]
-        for key in come:
-            insort(keys, key)
-        return Ranks.of(tuple(keys))
+        return Ranks.of(tuple(sorted([*keys, *added])))
 
     def since(self, before: Ranks) -> Moves:
         """The difference from an earlier list."""
@@ -130,16 +123,16 @@ class Members(Mapping[NodeKey, Member]):
         self._release_1 = 0
         """The number of members that run release 1."""
         self._without_calm = 0
-        """The number of members that expect an epoch in every interval."""
+        """The number of members whose release does not know calm times (`docs/liveness.md`)."""
         self._declared_clients: frozenset[NodeKey] = frozenset()
         """The members that may be peers, but say in their records that they are clients."""
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
-        """The members that can only relay packets that they read."""
+        """The members that have to decrypt the packets that they relay."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
         """The members that have replaced their WireGuard key, whether the former key still counts or not."""
         self.metered: frozenset[NodeKey] = NOBODY
         """The clients on lines that are paid for by the byte. Empty while any member does not know calm times, because
-        it would think these clients dead."""
+        that member would think these clients dead."""
 
     @classmethod
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
@@ -147,62 +140,52 @@ class Members(Mapping[NodeKey, Member]):
 
     def change(self, changed: Mapping[NodeKey, Member | None]) -> Members:
         """A table in which these members are added or replaced. Members with the value None are removed."""
-        made = Members()
-        changed = self._with_roles(changed, made)
-        table = self._table.mutate()
-        come: list[NodeKey] = []
-        gone: set[NodeKey] = set()
-        same_roles = True
-        for key, member in changed.items():
-            before = self._table.get(key)
-            if before is None and member is not None:
-                come.append(key)
-            elif before is not None and member is None:
-                gone.add(key)
-                del table[key]
-            same_roles &= before is not None and member is not None and before.role is member.role
-            if member is not None:
-                table[key] = member
-        made._table = table.finish()
-        if made.know_calm:
-            made.metered = _subset(self.metered, changed if self.know_calm else made._table, _is_metered)
-        made._by_curve = _reindex(self._by_curve, _curve, changed, self._table, made._table)
-        made._by_address = _reindex(self._by_address, _address, changed, self._table, made._table)
-        made.ranks = self.ranks.change(come, gone)
-        made._rings = self._rings
-        made._rings_are_current = self._rings_are_current and made.ranks is self.ranks and same_roles
-        return made
+        result = Members()
+        old = [self._table[key] for key in changed if key in self._table]
+        new = [member for member in changed.values() if member is not None]
+        result._possible_peers = self._possible_peers + _count_difference(old, new, _may_be_peer)
+        result._release_1 = self._release_1 + _count_difference(old, new, _runs_release_1)
+        result._without_calm = self._without_calm + _count_difference(old, new, _lacks_calm)
+        result._declared_clients = _subset(self._declared_clients, changed, _declares_client)
+        result.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
+        result.rekeyed = _subset(self.rekeyed, changed, _is_rekeyed)
 
-    def _with_roles(self, changed: Mapping[NodeKey, Member | None], made: Members) -> Mapping[NodeKey, Member | None]:
-        """Add to the changes the members whose role changes because of them.
+        changed = {**changed, **result._role_changes(changed, self._table)}
+        added = [key for key, member in changed.items() if member is not None and key not in self._table]
+        removed = [key for key, member in changed.items() if member is None and key in self._table]
+        result._table = self._table.update({key: member for key, member in changed.items() if member is not None})
+        for key in removed:
+            result._table = result._table.delete(key)
+        result.ranks = self.ranks.change(added, removed)
+        result._by_curve = _reindex(self._by_curve, _curve, changed, self._table, result._table)
+        result._by_address = _reindex(self._by_address, _address, changed, self._table, result._table)
+        if result.know_calm:
+            result.metered = _subset(self.metered, changed if self.know_calm else result._table, _is_metered)
+
+        result._rings = self._rings
+        if self._rings_are_current and result.ranks is self.ranks:
+            result._rings_are_current = all(self[key].role is result[key].role for key in changed if key in self)
+        return result
+
+    def _role_changes(
+        self, changed: Mapping[NodeKey, Member | None], before: Mapping[NodeKey, Member]
+    ) -> dict[NodeKey, Member]:
+        """The members whose `acts_as_client` has to change, with the new value.
 
         A member that may be a peer can say in its record that it is a client. It then counts as a client, with two
         exceptions:
 
-        1. While a node of release 1 is a member, all such members count as peers. Release 1 takes them for peers, and
+        1. While a node of release 1 is a member, all such members count as peers. Release 1 treats them as peers, and
            the roles decide which nodes watch each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
-        made._possible_peers, made._release_1 = self._possible_peers, self._release_1
-        made._without_calm = self._without_calm
-        for key, member in changed.items():
-            for each, step in ((self._table.get(key), -1), (member, 1)):
-                if each is not None:
-                    made._possible_peers += step * (each.certified.role is Role.PEER)
-                    made._release_1 += step * (each.record.protocol == 1)
-                    made._without_calm += step * (each.record.protocol < CALM_SINCE)
-        made.rekeyed = _subset(self.rekeyed, changed, lambda member: member.certified.former is not None)
-        made.decrypting_relays = _subset(self.decrypting_relays, changed, _must_decrypt)
-        declared_clients = made._declared_clients = _subset(self._declared_clients, changed, _declares_client)
-        if not declared_clients:
-            return changed
-        as_clients = not made._release_1 and len(declared_clients) < made._possible_peers
-        found = dict(changed)
-        for key in declared_clients:
-            member = found.get(key) or self._table[key]
-            if member.acts_as_client != as_clients:
-                found[key] = replace(member, acts_as_client=as_clients)
-        return found
+        as_clients = not self._release_1 and len(self._declared_clients) < self._possible_peers
+        declared = {key: changed.get(key) or before[key] for key in self._declared_clients}
+        return {
+            key: replace(member, acts_as_client=as_clients)
+            for key, member in declared.items()
+            if member.acts_as_client != as_clients
+        }
 
     def holder(self, curve: bytes) -> NodeKey | None:
         """The member with this CURVE key. If two members claim it, the one with the lower node key."""
@@ -214,9 +197,8 @@ class Members(Mapping[NodeKey, Member]):
 
     def once_at(self, address: IPv6Address) -> NodeKey | None:
         """The member that has this overlay address, or had it before it replaced its WireGuard key."""
-        found = self.at(address)
-        if found is not None:
-            return found
+        if address in self._by_address:
+            return self._by_address[address]
         for key in self.rekeyed:
             member = self._table[key]
             former = member.certified.former
@@ -286,13 +268,33 @@ def _subset(
     return before if after == before else after
 
 
+def _count_difference(old: list[Member], new: list[Member], counts: Callable[[Member], bool]) -> int:
+    return len(list(filter(counts, new))) - len(list(filter(counts, old)))
+
+
+def _may_be_peer(member: Member) -> bool:
+    return member.certified.role is Role.PEER
+
+
+def _runs_release_1(member: Member) -> bool:
+    return member.record.protocol == 1
+
+
+def _lacks_calm(member: Member) -> bool:
+    return member.record.protocol < CALM_SINCE
+
+
+def _is_rekeyed(member: Member) -> bool:
+    return member.certified.former is not None
+
+
 def _declares_client(member: Member) -> bool:
-    return bool(member.record.client) and member.certified.role is Role.PEER
+    return bool(member.record.client) and _may_be_peer(member)
 
 
 def _must_decrypt(member: Member) -> bool:
     """Whether a member has to read the packets that it relays, or would have to if it were a peer."""
-    can_relay = member.record.relays or member.certified.role is not Role.PEER
+    can_relay = member.record.relays or not _may_be_peer(member)
     return member.record.protocol < END_TO_END_SINCE or not can_relay
 
 
@@ -316,17 +318,16 @@ def _reindex(
     after: Map[NodeKey, Member],
 ) -> Map[V, NodeKey]:
     """A map from each value to the lowest key that has it, updated after a change."""
-    made = index.mutate()
+    result = index.mutate()
     for key in changed:
         old = before.get(key)
-        if old is not None and made.get(value(old)) == key:
-            del made[value(old)]
+        if old is not None and result.get(value(old)) == key:
+            del result[value(old)]
     for key, member in changed.items():
         if member is not None:
-            made[value(member)] = min(key, made.get(value(member), key))
-    found = made.finish()
-    if len(found) == len(after):
-        return found
+            result[value(member)] = min(key, result.get(value(member), key))
+    if len(result) == len(after):
+        return result.finish()
     # Two members have the same value. If the one in the index has gone, the value now belongs to a member that has not
     # changed.
     holders: dict[V, NodeKey] = {}

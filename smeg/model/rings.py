@@ -19,7 +19,7 @@ rendezvous hashing. But a client does not have to look at all peers.
 
 from __future__ import annotations
 
-import sys
+import struct
 from array import array
 from bisect import bisect_left
 from collections.abc import Container, Iterable
@@ -33,34 +33,28 @@ RINGS = 8
 FLOOD_RINGS = 3
 CLIENT_PEERS = 2
 PROBES = 24
-FAVOURITES = 3
-"""The number of peers that are remembered for each client, in the order in which it prefers them."""
-_POSITION_BYTES = 8
-_CIRCLE = 1 << 8 * _POSITION_BYTES
-_FEW = 0.1
-"""If a larger share of the keys differs, rings are made from scratch instead of being changed."""
+CACHED_FAVOURITES = 3
+"""peers for each client. It uses two, and the third replaces one that is dead."""
+_POSITIONS = struct.Struct(f">{RINGS}Q")
+"""One BLAKE2b hash as positions of 64 bits."""
+_RING_LENGTH = 2**64
+_REBUILD_SHARE = 0.1
+"""If a larger share of the keys differs, rings are built from scratch instead of being changed."""
 NOBODY: frozenset[NodeKey] = frozenset()
 
 
 def ring_positions(key: NodeKey) -> list[int]:
-    """The positions of a key on all rings: 64 bits each, from one BLAKE2b hash."""
-    digest = _hashes(key)
-    return [int.from_bytes(digest[at : at + _POSITION_BYTES], "big") for at in range(0, len(digest), _POSITION_BYTES)]
-
-
-def _hashes(key: NodeKey) -> bytes:
-    return blake2b(key, digest_size=RINGS * _POSITION_BYTES, person=b"smeg-rings").digest()
+    """The positions of a key on all rings."""
+    return list(_POSITIONS.unpack(blake2b(key, digest_size=_POSITIONS.size, person=b"smeg-rings").digest()))
 
 
 def probes(key: NodeKey) -> list[int]:
-    """The positions on the first ring from which a client looks for the peer that carries its traffic."""
-    found: list[int] = []
+    """The positions on the first ring from which a client searches for the peer that carries its traffic."""
+    positions: list[int] = []
     for number in range(PROBES // RINGS):
-        digest = blake2b(key, digest_size=RINGS * _POSITION_BYTES, salt=bytes([number]), person=b"smeg-probes").digest()
-        found += [
-            int.from_bytes(digest[at : at + _POSITION_BYTES], "big") for at in range(0, len(digest), _POSITION_BYTES)
-        ]
-    return found
+        digest = blake2b(key, digest_size=_POSITIONS.size, salt=bytes([number]), person=b"smeg-probes").digest()
+        positions += _POSITIONS.unpack(digest)
+    return positions
 
 
 class _Ring:
@@ -73,22 +67,22 @@ class _Ring:
         self.keys = keys
 
     @classmethod
-    def of(cls, keys: tuple[NodeKey, ...], found: array[int]) -> _Ring:
-        """Make a ring of sorted keys. `found` has their positions."""
-        order = sorted(range(len(keys)), key=found.__getitem__)
-        return cls(array("Q", map(found.__getitem__, order)), [keys[index] for index in order])
+    def of(cls, keys: tuple[NodeKey, ...], positions: list[int]) -> _Ring:
+        """`keys` are sorted, and `positions` has the position of each."""
+        order = sorted(range(len(keys)), key=positions.__getitem__)
+        return cls(array("Q", [positions[index] for index in order]), [keys[index] for index in order])
 
     def change(self, added: Iterable[tuple[int, NodeKey]], removed: Iterable[tuple[int, NodeKey]]) -> _Ring:
         """A changed copy. Each key comes with its position."""
-        made = _Ring(self.positions[:], self.keys[:])
+        ring = _Ring(self.positions[:], self.keys[:])
         for position, key in removed:
-            at = made._index(position, key)
-            del made.positions[at], made.keys[at]
+            at = ring._index(position, key)
+            del ring.positions[at], ring.keys[at]
         for position, key in added:
-            at = made._index(position, key)
-            made.positions.insert(at, position)
-            made.keys.insert(at, key)
-        return made
+            at = ring._index(position, key)
+            ring.positions.insert(at, position)
+            ring.keys.insert(at, key)
+        return ring
 
     def _index(self, position: int, key: NodeKey) -> int:
         at = bisect_left(self.positions, position)
@@ -109,34 +103,35 @@ def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...
         return rings
     if not keys:
         return ()
-    added, removed = set(keys).difference(before), set(before).difference(keys)
-    if len(added) + len(removed) > len(before) * _FEW:
-        # One array for all positions. Thousands of lists of numbers would leave gaps in memory that nothing else fills.
-        rows = array("Q", b"".join(map(_hashes, keys)))
-        if sys.byteorder == "little":
-            rows.byteswap()
-        return tuple(_Ring.of(keys, rows[number::RINGS]) for number in range(width))
-    more, less = ([(ring_positions(key), key) for key in some] for some in (added, removed))
-    return tuple(
-        ring.change([(at[number], key) for at, key in more], [(at[number], key) for at, key in less])
-        for number, ring in enumerate(rings)
-    )
+    added = set(keys).difference(before)
+    removed = set(before).difference(keys)
+    if len(added) + len(removed) > len(before) * _REBUILD_SHARE:
+        rows = [ring_positions(key) for key in keys]
+        return tuple(_Ring.of(keys, [row[number] for row in rows]) for number in range(width))
+    positions = {key: ring_positions(key) for key in added | removed}
+
+    def on_ring(number: int, some: set[NodeKey]) -> list[tuple[int, NodeKey]]:
+        return [(positions[key][number], key) for key in some]
+
+    return tuple(ring.change(on_ring(number, added), on_ring(number, removed)) for number, ring in enumerate(rings))
 
 
 class Rings:
     """The rings of one set of members. Immutable. Made by `of`, which returns the same object for equal sets.
 
-    `skip` always contains the nodes to skip: the dead ones.
+    In all methods, `skip` has the dead nodes.
     """
 
-    _known: ClassVar[WeakValueDictionary[tuple[bytes, bytes], Rings]] = WeakValueDictionary()
+    _instances: ClassVar[WeakValueDictionary[tuple[bytes, bytes], Rings]] = WeakValueDictionary()
 
     def __init__(self, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...], near: Rings | None = None) -> None:
-        self._peers = peers
-        self._clients = clients
-        self._rings: _Table = _table(peers, RINGS, None if near is None else (near._peers, near._rings))
+        self.peers = peers
+        """Sorted."""
+        self.clients = clients
+        """Sorted."""
+        self._rings: _Table = _table(peers, RINGS, None if near is None else (near.peers, near._rings))
         self._client_rings: _Table = _table(
-            clients, CLIENT_PEERS, None if near is None else (near._clients, near._client_rings)
+            clients, CLIENT_PEERS, None if near is None else (near.clients, near._client_rings)
         )
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
@@ -147,37 +142,27 @@ class Rings:
     def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), near: Rings | None = None) -> Rings:
         """Both lists have to be sorted. `near` has the rings of a similar set, which only makes this faster."""
         tag = (blake2b(b"".join(peers)).digest(), blake2b(b"".join(clients)).digest())
-        known = cls._known.get(tag)
-        if known is None:
-            known = cls._known[tag] = cls(peers, clients, near)
-        return known
-
-    @property
-    def peers(self) -> tuple[NodeKey, ...]:
-        """Sorted."""
-        return self._peers
-
-    @property
-    def clients(self) -> tuple[NodeKey, ...]:
-        """Sorted."""
-        return self._clients
+        rings = cls._instances.get(tag)
+        if rings is None:
+            rings = cls._instances[tag] = cls(peers, clients, near)
+        return rings
 
     def is_peer(self, key: NodeKey) -> bool:
-        return _contains(self._peers, key)
+        return _contains(self.peers, key)
 
     def _indexes(self, key: NodeKey) -> tuple[int, ...]:
         indexes = self._index_cache.get(key)
         if indexes is None:
-            found = zip(self._rings, ring_positions(key), strict=False)
-            indexes = self._index_cache[key] = tuple(bisect_left(ring.positions, position) for ring, position in found)
+            pairs = zip(self._rings, ring_positions(key), strict=False)
+            indexes = self._index_cache[key] = tuple(bisect_left(ring.positions, position) for ring, position in pairs)
         return indexes
 
     def _after(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
-        """The first peer after a position on a ring."""
+        """The first peer at or after an index of a ring."""
         return self._walk(ring, index, 1, skip, without)
 
     def _before(self, ring: int, index: int, skip: Container[NodeKey], *without: NodeKey) -> NodeKey | None:
-        """The first peer before a position on a ring."""
+        """The first peer before an index of a ring."""
         return self._walk(ring, index - 1, -1, skip, without)
 
     def _walk(
@@ -196,8 +181,8 @@ class Rings:
         its peers."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
-        behind = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
-        return _distinct([*behind, *self.clients_of(key, skip)])
+        next_peers = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
+        return _distinct([*next_peers, *self.clients_of(key, skip)])
 
     def observers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The members that watch a node, and decide whether it is dead. A peer is watched by the peer before it on each
@@ -211,66 +196,70 @@ class Rings:
         if not self.is_peer(key):
             return self.upstream(key, skip)
         own = self._indexes(key)[:FLOOD_RINGS]
-        beside = [
+        adjacent = [
             walk(ring, index, skip, key) for ring, index in enumerate(own) for walk in (self._after, self._before)
         ]
-        return _distinct([*beside, *self.clients_of(key, skip)])
+        return _distinct([*adjacent, *self.clients_of(key, skip)])
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The peers to which a client connects: on each of two rings the first one after its position. They are
         distinct."""
-        found: list[NodeKey] = []
+        peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
-            peer = self._after(ring, index, skip, key, *found)
+            peer = self._after(ring, index, skip, key, *peers)
             if peer is not None:
-                found.append(peer)
-        return found
+                peers.append(peer)
+        return peers
 
     def favourites(self, client: NodeKey, skip: Container[NodeKey] = NOBODY) -> tuple[NodeKey, ...]:
         """The two peers that should preferably carry a client's traffic, the better one first."""
-        known = self._favourites.get(client)
-        if known is None:
-            known = self._favourites[client] = self._nearest(client, FAVOURITES, NOBODY)
+        cached = self._favourites.get(client)
+        if cached is None:
+            cached = self._favourites[client] = self._nearest(client, CACHED_FAVOURITES, NOBODY)
         # The distance of a peer does not depend on other peers. So skipped peers can simply be left out.
-        found = tuple(key for key in known if key not in skip)[:CLIENT_PEERS]
-        if len(found) < CLIENT_PEERS and len(known) < len(self._peers):
-            found = self._nearest(client, CLIENT_PEERS, skip)
-        return found
+        peers = tuple(key for key in cached if key not in skip)[:CLIENT_PEERS]
+        if len(peers) < CLIENT_PEERS and len(cached) < len(self.peers):
+            peers = self._nearest(client, CLIENT_PEERS, skip)
+        return peers
 
-    def _nearest(self, client: NodeKey, most: int, skip: Container[NodeKey]) -> tuple[NodeKey, ...]:
-        """The peers that are nearest, on the first ring, after any of the positions from which the client looks."""
-        found: list[tuple[int, NodeKey]] = []
-        for position in probes(client) if self._rings else ():
-            ring = self._rings[0]
-            index, count = bisect_left(ring.positions, position), len(ring.keys)
-            for at in range(index, index + count):
-                distance = (ring.positions[at % count] - position) % _CIRCLE
-                if len(found) == most and distance >= found[-1][0]:
+    def _nearest(self, client: NodeKey, count: int, skip: Container[NodeKey]) -> tuple[NodeKey, ...]:
+        """The `count` peers that are nearest, on the first ring, after any of the client's `probes`."""
+        if not self._rings:
+            return ()
+        ring = self._rings[0]
+        size = len(ring.keys)
+        nearest: list[tuple[int, NodeKey]] = []
+        for probe in probes(client):
+            start = bisect_left(ring.positions, probe)
+            for index in range(start, start + size):
+                distance = (ring.positions[index % size] - probe) % _RING_LENGTH
+                if len(nearest) == count and distance >= nearest[-1][0]:
                     break
-                key = ring.keys[at % count]
-                if key not in skip:
-                    others = [near for near in found if near[1] != key]
-                    mine = [near for near in found if near[1] == key]
-                    found = sorted([*others, min([*mine, (distance, key)])])[:most]
-        return tuple(key for _, key in found)
+                peer = ring.keys[index % size]
+                was_nearer = any(other == peer and other_distance <= distance for other_distance, other in nearest)
+                if peer not in skip and not was_nearer:
+                    others = [entry for entry in nearest if entry[1] != peer]
+                    nearest = sorted([*others, (distance, peer)])[:count]
+        return tuple(peer for _, peer in nearest)
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
         """The clients that connect to a peer, sorted."""
-        if not self._clients:
+        if not self.clients:
             return []
-        near: list[NodeKey] = []
+        candidates: list[NodeKey] = []
         for ring, position in enumerate(ring_positions(peer)[:CLIENT_PEERS]):
             # A client whose first peer is the same on both rings takes the next peer on the second one. So this looks
             # at all clients between the second live peer before this one and this one.
             first = self._before(ring, self._indexes(peer)[ring], skip, peer)
             second = first and self._before(ring, self._indexes(first)[ring], skip, peer, first)
-            near += self._between(ring, ring_positions(second)[ring], position) if second else self._clients
-        return sorted(key for key in dict.fromkeys(near) if key not in skip and peer in self.upstream(key, skip))
+            candidates += self._between(ring, ring_positions(second)[ring], position) if second else self.clients
+        return sorted(key for key in dict.fromkeys(candidates) if key not in skip and peer in self.upstream(key, skip))
 
     def _between(self, ring: int, low: int, high: int) -> list[NodeKey]:
         """The clients at positions from `low` to `high`. The range may wrap around the end of the ring."""
-        held, keys = self._client_rings[ring].positions, self._client_rings[ring].keys
-        start, end = bisect_left(held, low), bisect_left(held, high + 1)
+        keys = self._client_rings[ring].keys
+        start = bisect_left(self._client_rings[ring].positions, low)
+        end = bisect_left(self._client_rings[ring].positions, high + 1)
         return keys[start:end] if low <= high else keys[start:] + keys[:end]
 
 

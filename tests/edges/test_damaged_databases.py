@@ -78,7 +78,7 @@ def test_a_damaged_database_costs_documents_but_no_key_and_no_mesh(tmp_path: Pat
         left = loaded.meshes[0].documents
         assert loaded.meshes == (mesh(root=seed(2), documents=left),)
         assert set(left) < set(documents)
-        store.save_documents(ID, (b"again",))
+        store.replace_documents(ID, (), (b"again",))
     aside = tmp_path / "state" / "state.db.damaged-1"
     assert aside.exists() == (how not in ("empty", "missing", "cut"))
     assert (how == "cut") == (left != ())
@@ -139,7 +139,7 @@ def test_a_save_into_a_database_that_broke_fails_and_the_next_goes_into_a_fresh_
         store.replace_documents(ID, tuple(map(digest, documents)), (b"replaced",))
     assert caught.value.problem.code == "database-damaged"
     assert store.take_problems() == (caught.value.problem,)
-    store.save_documents(ID, (b"after",))
+    store.replace_documents(ID, (), (b"after",))
     store.close()
     assert load(tmp_path / "state").meshes == (mesh(root=seed(2), documents=(b"after",)),)
     assert (tmp_path / "state" / "state.db.damaged-1").exists()
@@ -151,7 +151,7 @@ def test_reading_a_database_that_broke_gives_the_mesh_without_documents_and_says
     store, _ = breaking
     assert store.load_mesh(ID) == mesh(root=seed(2))
     assert [problem.code for problem in store.take_problems()] == ["database-damaged"]
-    store.save_documents(ID, (b"after",))
+    store.replace_documents(ID, (), (b"after",))
     assert store.load_mesh(ID).documents == (b"after",)
     assert store.take_problems() == ()
 
@@ -186,7 +186,7 @@ def test_no_change_of_the_database_makes_up_a_document_or_costs_the_mesh(sound: 
         assert [one.id for one in loaded.meshes] == [ID]
         assert set(loaded.meshes[0].documents) <= genuine
         with opened(state) as store:
-            store.save_documents(ID, (b"new",))
+            store.replace_documents(ID, (), (b"new",))
         assert b"new" in load(state).meshes[0].documents
 
 

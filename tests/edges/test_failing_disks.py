@@ -30,7 +30,7 @@ while True:
     count += 1
     store.replace_documents(mesh.id, (document_hash(b"counter %d" % (count - 1)),), (b"counter %d" % count,))
     print("counter", count, flush=True)
-    store.save_documents(mesh.id, (b"document %d" % count,))
+    store.replace_documents(mesh.id, (), (b"document %d" % count,))
     print("document", count, flush=True)
     if count % 3 == 0:
         key = Secret(count.to_bytes(32, "big"))
@@ -119,13 +119,13 @@ saved = []
 FULL = """
 short()
 number = 0
-while attempt(store.save_documents, mesh.id, (b"%d " % number * 2000,)):
+while attempt(store.replace_documents, mesh.id, (), (b"%d " % number * 2000,)):
     saved.append(b"%d " % number * 2000)
     number += 1
     assert number < 1000
 failures = 0
 for again in range(3):
-    failures += not attempt(store.save_documents, mesh.id, (b"big" * 9000,))
+    failures += not attempt(store.replace_documents, mesh.id, (), (b"big" * 9000,))
     other = replace(mesh, id="c4" * 16, wireguard=Secret(os.urandom(32)), documents=(b"other" * 8000,))
     failures += not attempt(store.save_mesh, other)
     assert not (folder / "meshes" / other.id).exists()
@@ -134,7 +134,7 @@ for again in range(3):
 assert failures == 9, failures
 assert set(state().documents) == {*mesh.documents, *saved}
 enough()
-store.save_documents(mesh.id, (b"after",))
+store.replace_documents(mesh.id, (), (b"after",))
 store.save_mesh(replace(mesh, name="after", wireguard=Secret(bytes(range(32)))))
 store.close()
 store = Store(folder, os.urandom)
@@ -220,7 +220,7 @@ for again in range(3):
     loaded = store.load()
     assert loaded.problems == (), loaded.problems
     assert loaded.meshes[0].documents == (b"before",)
-    assert not attempt(store.save_documents, mesh.id, (bytes(range(200)) * 200,))
+    assert not attempt(store.replace_documents, mesh.id, (), (bytes(range(200)) * 200,))
     store.close()
 enough()
 print("ok")
@@ -232,10 +232,10 @@ print("ok")
 def test_an_fsync_error_means_not_saved_and_costs_nothing_saved_before(tmp_path: Path) -> None:
     keep(tmp_path / "state", mesh(documents=(b"before",)))
     script = f"""{SHORT}{NO_FSYNC}
-store.save_documents(mesh.id, (b"acknowledged",))
+store.replace_documents(mesh.id, (), (b"acknowledged",))
 break_fsync()
 for again in range(3):
-    assert not attempt(store.save_documents, mesh.id, (b"never %d" % again,))
+    assert not attempt(store.replace_documents, mesh.id, (), (b"never %d" % again,))
     assert not attempt(store.save_mesh, replace(mesh, name="never"))
     assert not attempt(store.save_mesh, replace(mesh, id="c4" * 16))
 assert set(state().documents) == {{b"before", b"acknowledged"}}

@@ -86,8 +86,8 @@ def test_documents_are_kept_once_and_replaced_by_their_hash(tmp_path: Path) -> N
         store.load()
         store.save_mesh(mesh())
         store.save_mesh(mesh(OTHER, documents=(b"old",)))
-        store.save_documents(ID, (b"old", b"kept", b"old"))
-        store.save_documents(ID, (b"kept",))
+        store.replace_documents(ID, (), (b"old", b"kept", b"old"))
+        store.replace_documents(ID, (), (b"kept",))
         store.replace_documents(ID, (digest(b"old"), digest(b"never known"), digest(b"same")), (b"new", b"same"))
     loaded = load(tmp_path / "state")
     assert [one.documents for one in loaded.meshes] == [(b"kept", b"new", b"same"), (b"old",)]
@@ -102,7 +102,7 @@ def test_forgetting_leaves_nothing_and_the_other_meshes(tmp_path: Path) -> None:
         assert store.forget_mesh(ID) is None
         assert os.listdir(tmp_path / "state" / "meshes") == [OTHER]
         with pytest.raises(LocalError) as caught:
-            store.save_documents(ID, (b"late",))
+            store.replace_documents(ID, (), (b"late",))
         assert caught.value.problem.code == "mesh-unknown"
         store.save_mesh(mesh())
     loaded = load(tmp_path / "state")
@@ -164,7 +164,7 @@ def test_an_invalid_mesh_id_never_becomes_a_path(tmp_path: Path, name: str) -> N
     with opened(tmp_path / "state") as store:
         store.load()
         before = everything(tmp_path)
-        for action in (store.forget_mesh, store.load_mesh, lambda id_: store.save_documents(id_, (b"1",))):
+        for action in (store.forget_mesh, store.load_mesh, lambda id_: store.replace_documents(id_, (), (b"1",))):
             with pytest.raises(LocalError):
                 action(name)
         with pytest.raises(LocalError) as caught:
@@ -214,7 +214,7 @@ def test_after_close_nothing_is_written(tmp_path: Path) -> None:
     with opened(tmp_path / "state") as store:
         store.load()
         store.save_mesh(mesh())
-    for action in (store.load, lambda: store.save_documents(ID, (b"1",)), lambda: store.forget_mesh(ID)):
+    for action in (store.load, lambda: store.replace_documents(ID, (), (b"1",)), lambda: store.forget_mesh(ID)):
         with pytest.raises(LocalError):
             action()
     assert not (tmp_path / "state" / "lock").exists()

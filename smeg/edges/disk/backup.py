@@ -1,9 +1,11 @@
-"""Saves a state folder as one archive while a daemon uses the folder, and restores it, all or nothing.
+"""Backups: the state folder as one tar archive, with the keys, the description of each mesh, and the database.
 
-The archive is a tar file with the keys, the description of each mesh, and the database. It is not encrypted here.
+`smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`sealed.py`). `smeg-cli restore`
+decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale, so that the daemon
+first asks the other members for this node's newer documents.
 
-To restore it, all files are first written to a staging folder (`STAGED`). Then this folder is renamed to
-`READY`, and the files are moved from there. So after a crash `finish` does the rest, or there is nothing to do.
+A restore is all or nothing. The files are first written to the folder `STAGED`, which is then renamed to `READY`, and
+they are moved from there. So after a crash, `finish_restore` does the rest, or there is nothing to do.
 """
 
 from __future__ import annotations
@@ -39,7 +41,8 @@ from smeg.errors import LocalError, RemoteError
 from smeg.local.remembered import about, remember
 
 MESHES = "meshes"
-STAGED, READY = ".restoring", ".restored"
+STAGED = ".restoring"
+READY = ".restored"
 _ARCHIVED = re.compile(
     r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|[a-z]+\.key(\.next)?)"
@@ -47,7 +50,7 @@ _ARCHIVED = re.compile(
 """The files of a state folder that go into the archive, beside the database."""
 
 
-def take(folder: Path, documents: DocumentTable) -> Path:
+def write_archive(folder: Path, documents: DocumentTable) -> Path:
     """Write the archive into a temporary file in the folder itself, which nobody else can read. Returns its path.
 
     Only the holder of the folder's lock may call this. An archive that is left behind is removed by the next backup, or
@@ -57,7 +60,8 @@ def take(folder: Path, documents: DocumentTable) -> Path:
     with system_calls(f"copy the state in {folder}"):
         for old in folder.glob(".backup*.tmp"):
             old.unlink(missing_ok=True)
-        database, target = temporary_for(beside(archive, ".db")), temporary_for(archive)
+        database = temporary_for(beside(archive, ".db"))
+        target = temporary_for(archive)
         try:
             documents.copy(database)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
@@ -101,11 +105,11 @@ def restore_archive(folder: Path, archive: bytes) -> tuple[str, ...]:
                 _remove(staged)
             raise
         sync_folder(folder)
-    finish(folder)
+    finish_restore(folder)
     return tuple(mesh for mesh, _ in meshes)
 
 
-def finish(folder: Path) -> None:
+def finish_restore(folder: Path) -> None:
     """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
     ready = folder / READY
     with system_calls(f"restore the state in {folder}"):
@@ -142,20 +146,19 @@ def _unpack(archive: bytes, folder: Path) -> None:
 
 
 def _mark_restored(folder: Path) -> Iterator[tuple[str, str]]:
-    """Note in each mesh that it was restored, so that the daemon first asks the others for what is newer than the
-    backup. Yields the names of the meshes, each with the name of this node there."""
+    """Mark each mesh as restored and stale. Yields the name of each mesh, and the name of this node in it."""
     node = node_key(read_secret(folder / "identity.key"))
     with closing(DocumentTable(folder / DATABASE)) as table:
-        known = table.read()
+        documents_by_mesh = table.read()
     for path in sorted((folder / MESHES).iterdir()):
         try:
             stored = MeshFolder(path).read([])
-            documents = about(node, known.get(stored.id, ()))
+            documents = about(node, documents_by_mesh.get(stored.id, ()))
             record = remember(replace(stored, documents=documents), node, Verifier()).record
         except (ValueError, RemoteError):
             # This mesh was left, or it was damaged already. The daemon reports that.
             continue
-        restored = replace(stored, restored=max(int(time.time()), stored.restored + 1, 1), stale=True)
+        restored = replace(stored, restored=max(int(time.time()), stored.restored + 1), stale=True)
         write_file(path / "mesh.json", encode(restored), PRIVATE_FILE)
         write_file(path / BACKED_UP, b"", PRIVATE_FILE)
         yield stored.name, record.name if record is not None else ""

@@ -24,7 +24,7 @@ DATABASE = "state.db"
 """The name of the database in a state folder."""
 MAX_DAMAGED = 5
 """damaged databases that are kept."""
-RELEARN = "you need not do anything: the keys are intact, and other members send the documents again"
+RELEARN_HINT = "you need not do anything: the keys are intact, and other members send the documents again"
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH})
@@ -35,7 +35,7 @@ that contains one cannot be decoded."""
 _WRITE_VERSION = 18
 """Offset of the write version in the header of the database (https://www.sqlite.org/fileformat.html, section 1.3). 1
 stands for a journal, 2 for a write-ahead log."""
-_CACHE = 256
+_CACHE_SIZE = 256
 """KiB of pages. That is enough, because everything is read only once, at the start."""
 _INSERT = "INSERT INTO documents (mesh, hash, bytes) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
 
@@ -73,16 +73,15 @@ class DocumentTable:
     def read(self, mesh: str | None = None) -> dict[str, tuple[bytes, ...]]:
         """The documents of one mesh or of all, by mesh, in the order in which they were saved. Documents that no longer
         match their hash are dropped."""
-        self.open()
-        assert self._connection is not None
-        found: defaultdict[str, list[bytes]] = defaultdict(list)
+        connection = self._opened()
+        by_mesh: defaultdict[str, list[bytes]] = defaultdict(list)
         broken: list[tuple[int]] = []
         query = "SELECT rowid, mesh, hash, bytes FROM documents WHERE ?1 IS NULL OR mesh = ?1 ORDER BY rowid"
         try:
-            with closing(self._connection.execute(query, (mesh,))) as rows:
+            with closing(connection.execute(query, (mesh,))) as rows:
                 for row, owner, digest, data in rows:
                     if isinstance(owner, str) and isinstance(data, bytes) and document_hash(data) == digest:
-                        found[owner].append(data)
+                        by_mesh[owner].append(data)
                     else:
                         broken.append((row,))
         except _ERRORS as error:
@@ -93,10 +92,10 @@ class DocumentTable:
             return {}
         if broken:
             message = f"{len(broken)} documents in {self._path} were damaged and have been dropped"
-            self._problems.append(Problem("database-damaged", message, f"check the disk; {RELEARN}"))
+            self._problems.append(Problem("database-damaged", message, f"check the disk; {RELEARN_HINT}"))
             with suppress(LocalError), self._transaction() as database:
                 database.executemany("DELETE FROM documents WHERE rowid = ?", broken)
-        return {owner: tuple(documents) for owner, documents in found.items()}
+        return {owner: tuple(documents) for owner, documents in by_mesh.items()}
 
     def replace(self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes]) -> None:
         """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, all or nothing."""
@@ -121,16 +120,16 @@ class DocumentTable:
 
     def copy(self, target: Path) -> None:
         """Copy the whole database, as it is at this moment, into another file."""
-        self.open()
-        assert self._connection is not None
+        connection = self._opened()
         try:
-            copy(self._connection, self._path, target)
+            copy(connection, self._path, target)
         except _ERRORS as error:
             raise self._failure(error) from error
 
     def take_problems(self) -> tuple[Problem, ...]:
         """The damage that was found since the last call."""
-        problems, self._problems = tuple(self._problems), []
+        problems = tuple(self._problems)
+        self._problems.clear()
         return problems
 
     def close(self) -> None:
@@ -139,10 +138,16 @@ class DocumentTable:
             with suppress(sqlite3.Error):
                 connection.close()
 
+    def _opened(self) -> sqlite3.Connection:
+        self.open()
+        assert self._connection is not None
+        return self._connection
+
     def _connect(self) -> bool:
+        """Returns whether the database is new."""
         with system_calls(f"open {self._path}"):
-            fresh = not self._path.exists() or self._path.stat().st_size == 0
-            if fresh:
+            is_new = not self._path.exists() or self._path.stat().st_size == 0
+            if is_new:
                 # A log without its database is of no use, and must not be applied to another one.
                 for suffix in ("-wal", "-shm"):
                     beside(self._path, suffix).unlink(missing_ok=True)
@@ -155,48 +160,50 @@ class DocumentTable:
             raise sqlite3.DatabaseError("its header is wrong")
         connection = sqlite3.connect(self._path, timeout=0.5, isolation_level=None, check_same_thread=False)
         try:
-            # Set this before the first access. Then SQLite makes no shared-memory file, and no other process gets in
-            # between.
-            connection.execute("PRAGMA locking_mode = EXCLUSIVE")
-            version = connection.execute("PRAGMA user_version").fetchone()[0]
-            if version > len(self._steps):
-                raise refuse_newer(self._path, version, len(self._steps))
-            if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
-                raise LocalError(
-                    "store-failed", f"cannot create a write-ahead log next to {self._path}", "use a local file system"
-                )
-            connection.execute("PRAGMA synchronous = FULL")
-            connection.execute(f"PRAGMA cache_size = -{_CACHE}")
-            with suppress(sqlite3.OperationalError):
-                # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
-                connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
-            # `quick_check` is not enough. If an index differs from its table, a row that should be saved could be
-            # ignored.
-            if connection.execute("PRAGMA integrity_check(1)").fetchone()[0] != "ok":
-                raise sqlite3.DatabaseError("the integrity check failed")
-            tables = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
-            if version < 0 or (version == 0 and tables):
-                raise sqlite3.DatabaseError(f"version {version} has never been")
-            if version < len(self._steps):
-                upgrade(connection, self._path, version, self._steps)
-            columns = connection.execute("SELECT name FROM pragma_table_info('documents')").fetchall()
-            if columns != [("mesh",), ("hash",), ("bytes",)]:
-                raise sqlite3.DatabaseError("the tables are not those of smegmesh")
+            self._set_up(connection)
         except BaseException as error:
             connection.close()
             if getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_ERROR:
-                # The statements above are right, so the database must be wrong.
+                # SQLite reports an error in the SQL, but the SQL is correct. So the database is damaged.
                 raise sqlite3.DatabaseError(str(error)) from error
             raise
         self._connection = connection
-        return fresh
+        return is_new
+
+    def _set_up(self, connection: sqlite3.Connection) -> None:
+        """Configure a new connection, check the whole database, and upgrade it if it is older."""
+        # Set this before the first access. Then SQLite makes no shared-memory file, and no other process gets in
+        # between.
+        connection.execute("PRAGMA locking_mode = EXCLUSIVE")
+        version = connection.execute("PRAGMA user_version").fetchone()[0]
+        if version > len(self._steps):
+            raise refuse_newer(self._path, version, len(self._steps))
+        if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
+            raise LocalError(
+                "store-failed", f"cannot create a write-ahead log next to {self._path}", "use a local file system"
+            )
+        connection.execute("PRAGMA synchronous = FULL")
+        connection.execute(f"PRAGMA cache_size = -{_CACHE_SIZE}")
+        with suppress(sqlite3.OperationalError):
+            # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
+            connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+        # `quick_check` is not enough. If an index differs from its table, a row that should be saved could be
+        # ignored.
+        if connection.execute("PRAGMA integrity_check(1)").fetchone()[0] != "ok":
+            raise sqlite3.DatabaseError("the integrity check failed")
+        tables = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
+        if version < 0 or (version == 0 and tables):
+            raise sqlite3.DatabaseError(f"no release has written version {version}")
+        if version < len(self._steps):
+            upgrade(connection, self._path, version, self._steps)
+        columns = connection.execute("SELECT name FROM pragma_table_info('documents')").fetchall()
+        if columns != [("mesh",), ("hash",), ("bytes",)]:
+            raise sqlite3.DatabaseError("the tables are not those of smegmesh")
 
     @contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
         """All statements inside are on disk afterwards, or none of them. Raises `LocalError`."""
-        self.open()
-        connection = self._connection
-        assert connection is not None
+        connection = self._opened()
         try:
             connection.execute("BEGIN IMMEDIATE")
             yield connection
@@ -219,9 +226,9 @@ class DocumentTable:
         if code is None or code in _UNREADABLE or code & 0xFF in _DAMAGE:
             self.close()
             with system_calls(f"move the damaged {self._path} aside"):
-                aside = self._quarantine()
+                aside = self._move_aside()
             message = f"the database {self._path} is damaged ({error}); it was renamed to {aside.name}"
-            failure = LocalError("database-damaged", message, RELEARN)
+            failure = LocalError("database-damaged", message, RELEARN_HINT)
             self._problems.append(failure.problem)
             return failure
         hint = "check the disk and its file system, then try again"
@@ -229,7 +236,7 @@ class DocumentTable:
             hint = "free some space there, then try again"
         return LocalError("store-failed", f"cannot use the database {self._path}: {error}", hint)
 
-    def _quarantine(self) -> Path:
+    def _move_aside(self) -> Path:
         matches = (_DAMAGED_DATABASE.fullmatch(name) for name in os.listdir(self._path.parent))
         numbers = sorted(int(match[1]) for match in matches if match)
         for number in numbers[: max(0, len(numbers) - MAX_DAMAGED + 1)]:

@@ -1,4 +1,4 @@
-"""`ended.json`: the meshes that have ended on this node although nobody here asked for it, and the reasons.
+"""`ended.json`: the meshes that have ended on this node although its user has not asked for that, and the reasons.
 
 A mesh is noted before its folder is removed. The file is deleted when this node enters a mesh again. If it cannot be
 read, it is ignored, because it is only a notice.
@@ -16,28 +16,27 @@ from smeg.errors import Problem
 from smeg.model.stored import Ended
 
 FILE = "ended.json"
-KEPT = 20
-"""Only the newest meshes are kept, up to this number."""
+MAX_ENDINGS = 20
 
 
 def read_endings(folder: Path) -> tuple[Ended, ...]:
     """The meshes that have ended, the oldest ending first."""
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
-        found = [
+        endings = [
             Ended(str(row["mesh"]), Problem(str(row["code"]), str(row["message"]), str(row["hint"])), int(row["at"]))
             for row in rows
         ]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
-    return tuple(sorted(found, key=lambda ended: ended.at)[-KEPT:])
+    return tuple(sorted(endings, key=lambda ended: ended.at)[-MAX_ENDINGS:])
 
 
 def add_ending(folder: Path, ended: Ended) -> None:
     """Note one more mesh. Raises `LocalError` (`store-failed`)."""
-    known = [other for other in read_endings(folder) if other.mesh != ended.mesh]
-    rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*known, ended)]
-    write_file(folder / FILE, orjson.dumps({"ended": rows[-KEPT:]}), PRIVATE_FILE)
+    others = [other for other in read_endings(folder) if other.mesh != ended.mesh]
+    rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]
+    write_file(folder / FILE, orjson.dumps({"ended": rows[-MAX_ENDINGS:]}), PRIVATE_FILE)
 
 
 def forget_endings(folder: Path) -> None:

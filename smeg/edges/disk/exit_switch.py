@@ -1,4 +1,4 @@
-"""Reads and writes the file that holds the switch of `smeg-cli exit`."""
+"""`exit.json`: whether this host uses or offers an exit, as set by `smeg-cli exit`."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FILE = "exit.json"
 def read_switch(folder: Path) -> ExitSwitch:
     """The switch in a state folder. If the file is damaged, an exit counts as in use, so that no traffic gets out."""
     try:
-        return _checked(orjson.loads((folder / _FILE).read_bytes()))
+        return _parse(orjson.loads((folder / _FILE).read_bytes()))
     except OSError:
         return ExitSwitch()
     except ValueError:
@@ -29,7 +29,7 @@ def write_switch(folder: Path, switch: ExitSwitch) -> None:
     write_file(folder / _FILE, orjson.dumps(asdict(switch)) + b"\n", PRIVATE_FILE)
 
 
-def _checked(fields: object) -> ExitSwitch:
+def _parse(fields: object) -> ExitSwitch:
     """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
     match fields:
         case {
@@ -39,4 +39,4 @@ def _checked(fields: object) -> ExitSwitch:
             "offer": bool() | None as offer,
         }:
             return ExitSwitch(use, node, direct, offer)
-    raise ValueError("no switch")
+    raise ValueError("exit.json lacks a field, or one has the wrong type")

@@ -26,14 +26,14 @@ KEY_LINE_BYTES = 45
 """44 characters of base64 for 32 bytes, and the newline."""
 PRIVATE_FILE = 0o600
 PRIVATE_FOLDER = 0o700
-_OTHERS = 0o077
+_GROUP_AND_OTHERS = 0o077
 _TEMPORARY = re.compile(r"\.(.+)\.[0-9a-f]{12}\.tmp")
 _READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _CREATE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
-def store_failed(what: str, error: OSError) -> LocalError:
-    """The `LocalError` (`store-failed`) for a system call that failed while doing `what`."""
+def store_failed(action: str, error: OSError) -> LocalError:
+    """The `LocalError` (`store-failed`) for a system call that failed during `action`, such as "write FILE"."""
     match error.errno:
         case errno.ENOSPC | errno.EDQUOT | errno.EFBIG:
             hint = "free some space there, then try again"
@@ -41,16 +41,16 @@ def store_failed(what: str, error: OSError) -> LocalError:
             hint = "make it accessible to the user that runs the daemon, then try again"
         case _:
             hint = "check the disk and its file system, then try again"
-    return LocalError("store-failed", f"cannot {what}: {error.strerror or type(error).__name__}", hint)
+    return LocalError("store-failed", f"cannot {action}: {error.strerror or type(error).__name__}", hint)
 
 
 @contextmanager
-def system_calls(what: str) -> Iterator[None]:
+def system_calls(action: str) -> Iterator[None]:
     """Turn an `OSError` inside into the `LocalError` of `store_failed`."""
     try:
         yield
     except OSError as error:
-        raise store_failed(what, error) from error
+        raise store_failed(action, error) from error
 
 
 def beside(path: Path, suffix: str) -> Path:
@@ -79,7 +79,7 @@ def private_folder(path: Path) -> None:
     if status.st_uid not in (0, os.geteuid()):
         hint = f"chown {os.geteuid()} {shlex.quote(str(path))}"
         raise LocalError("folder-exposed", f"the folder {path} belongs to user {status.st_uid}", hint)
-    if status.st_mode & _OTHERS:
+    if status.st_mode & _GROUP_AND_OTHERS:
         mode = stat.S_IMODE(status.st_mode)
         hint = f"chmod 700 {shlex.quote(str(path))}"
         raise LocalError("folder-exposed", f"the folder {path} is accessible to other users (mode {mode:04o})", hint)
@@ -116,8 +116,8 @@ def write_file(path: Path, data: bytes, mode: int) -> None:
     temporary = temporary_for(path)
     try:
         for name in os.listdir(path.parent):
-            found = _TEMPORARY.fullmatch(name)
-            if found and found[1] == path.name:
+            leftover = _TEMPORARY.fullmatch(name)
+            if leftover and leftover[1] == path.name:
                 path.with_name(name).unlink(missing_ok=True)
         descriptor = os.open(temporary, _CREATE, PRIVATE_FILE)
         try:
@@ -169,7 +169,7 @@ def read_secret(path: Path) -> Secret:
         if status.st_uid not in (0, os.geteuid()):
             hint = f"run `chown {os.geteuid()} {quoted} && chmod 600 {quoted}`"
             raise LocalError("key-file-exposed", f"the key file {path} belongs to user {status.st_uid}", hint)
-        if status.st_mode & _OTHERS:
+        if status.st_mode & _GROUP_AND_OTHERS:
             mode = stat.S_IMODE(status.st_mode)
             message = f"the key file {path} is accessible to other users (mode {mode:04o})"
             raise LocalError("key-file-exposed", message, f"chmod 600 {quoted}")

@@ -24,17 +24,20 @@ _POLL_INTERVAL = 0.05
 
 
 def await_end(folder: Path, seconds: float, while_removing: float = 0.0) -> None:
-    """Wait until the holder of `folder/lock` lets it go, because it may be about to end. The wait takes at most
-    `seconds` or, if the holder only removes what an earlier daemon has left, `while_removing`: such a removal ends by
-    itself."""
-    path, began = folder / "lock", time.monotonic()
-    cleaning_up = None
+    """Wait until the lock of a folder is free, because its holder may be about to exit.
+
+    The timeout is `seconds`. If the holder is `smeg-node --clean-up`, which exits by itself, it is `while_removing`.
+    """
+    path = folder / "lock"
+    began = time.monotonic()
+    clean_up_pid = None
     while _is_held(path):
         pid = _holder(path)
         # A process that exits loses its command line before its lock. So the holder is recognized by its pid.
         if _cleans_up(pid):
-            cleaning_up = pid
-        if time.monotonic() >= began + (while_removing if pid == cleaning_up else seconds):
+            clean_up_pid = pid
+        timeout = while_removing if pid == clean_up_pid else seconds
+        if time.monotonic() >= began + timeout:
             return
         time.sleep(_POLL_INTERVAL)
 

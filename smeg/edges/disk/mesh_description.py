@@ -2,6 +2,8 @@
 
 `mesh.json` has only the public keys, by which a wrong key file can be recognised. Reading and writing are strict:
 nothing is written that could not be read again.
+
+A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.read`.
 """
 
 from __future__ import annotations
@@ -19,7 +21,6 @@ from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.model.device import MAX_INTERFACE_NAME
-from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.static_clients import StaticClient, read_clients
 from smeg.model.stored import StoredMesh
 
@@ -28,7 +29,7 @@ FORMAT = 1
 MAX_DESCRIPTION = 1 << 20
 """bytes of a `mesh.json`."""
 MAX_ADMISSION = 4096
-"""certificates. The chain grows with each member that was let in by a member that was itself let in by another."""
+"""certificates that prove this node's membership. They include those of its countersigner, of that one's, and so on."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
 PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
@@ -47,7 +48,7 @@ _INTERFACE = re.compile(rf"(?!\.{{1,2}}\Z)[A-Za-z0-9_=+.-]{{1,{MAX_INTERFACE_NAM
 
 @dataclass(frozen=True, slots=True)
 class Description:
-    """The contents of `mesh.json`."""
+    """The contents of `mesh.json`. Most fields are those of `StoredMesh`."""
 
     name: str
     root: bytes
@@ -58,20 +59,13 @@ class Description:
     admission: tuple[bytes, ...]
     contacts: tuple[Contact, ...]
     profile: NodeProfile
-    statics: tuple[StaticClient, ...] = ()
-    overlap: int = 0
-    """The overlap of the planned key, as in `PlannedKey`."""
-    former: tuple[str, int, int] = ("", 0, 0)
+    statics: tuple[StaticClient, ...]
+    planned_overlap: int
+    """`PlannedKey.overlap`; 0 if there is no planned key."""
+    former: tuple[str, int, int]
     """The interface, port and end of the former key, as in `KeptKey`."""
-    restored: int = 0
-    stale: bool = False
-    """These two are as in `StoredMesh`."""
-
-    def planned_key(self, secret: Secret | None) -> PlannedKey | None:
-        return PlannedKey(secret, self.overlap) if secret is not None else None
-
-    def former_key(self, secret: Secret | None) -> KeptKey | None:
-        return KeptKey(secret, *self.former) if secret is not None else None
+    restored: int
+    stale: bool
 
 
 def secrets(mesh: StoredMesh) -> dict[str, Secret]:
@@ -115,8 +109,8 @@ def encode(mesh: StoredMesh) -> bytes:
         encoded = orjson.dumps(body, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE)
         parse(encoded, mesh.id)
     except (ValueError, TypeError) as error:
-        message = f"mesh {mesh.id} cannot be kept: {error}"
-        raise LocalError("mesh-invalid", message, "check what was asked for") from error
+        message = f"mesh {mesh.id} cannot be saved: {error}"
+        raise LocalError("mesh-invalid", message, "check the arguments of the command") from error
     return encoded
 
 
@@ -145,9 +139,9 @@ def parse(data: bytes, mesh: str) -> Description:
         case _:
             raise ValueError("mesh.json lacks a field, or one has the wrong type")
     if id_ != mesh:
-        raise ValueError("mesh.json is another mesh's")
+        raise ValueError("mesh.json belongs to another mesh")
     if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
-        raise ValueError("mesh.json has a name, interface or port that cannot be")
+        raise ValueError("mesh.json has an invalid name, interface or port")
     if (
         not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
         or len(admission) > MAX_ADMISSION
@@ -157,11 +151,11 @@ def parse(data: bytes, mesh: str) -> Description:
     overlap, former, temporary = _temporary_keys(rest)
     return Description(
         name,
-        _octets(root, KEY_BYTES),
+        _decode_bytes(root, KEY_BYTES),
         interface,
         port,
-        {stem: _octets(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
-        tuple(_octets(document) for document in admission),
+        {stem: _decode_bytes(key, KEY_BYTES) for stem, key in {**keys, **temporary}.items()},
+        tuple(_decode_bytes(document) for document in admission),
         tuple(_contact(contact) for contact in contacts),
         _profile(rest.get("card", {})),
         read_clients(rest.get("statics", [])),
@@ -177,35 +171,38 @@ def _restored(value: object) -> tuple[int, bool]:
             return 0, False
         case {"at": int(at), "stale": bool(stale)} if at > 0:
             return at, stale
-    raise ValueError("mesh.json does not say correctly when it was restored")
+    raise ValueError("mesh.json has an invalid time of restoring")
 
 
 def _temporary_keys(fields: Mapping[Any, object]) -> tuple[int, tuple[str, int, int], dict[str, object]]:
     """Returns the overlap of the planned key, the details of the former key, and the public keys of both by stem."""
-    overlap, former, keys = 0, ("", 0, 0), dict[str, object]()
+    overlap = 0
+    former = ("", 0, 0)
+    keys: dict[str, object] = {}
     match fields.get("planned"):
         case {"key": key, "overlap": int(overlap)} if overlap >= 0:
             keys["planned"] = key
         case None:
             pass
         case _:
-            raise ValueError("mesh.json has a planned key that cannot be")
+            raise ValueError("mesh.json has an invalid planned key")
     match fields.get("former"):
         case {"key": key, "interface": str(interface), "listenPort": int(port), "until": int(until)} if (
             _INTERFACE.fullmatch(interface) and _is_port(port)
         ):
-            keys["former"], former = key, (interface, port, until)
+            keys["former"] = key
+            former = (interface, port, until)
         case None:
             pass
         case _:
-            raise ValueError("mesh.json has a former key that cannot be")
+            raise ValueError("mesh.json has an invalid former key")
     return overlap, former, keys
 
 
-def _octets(value: object, length: int | None = None) -> bytes:
+def _decode_bytes(value: object, length: int | None = None) -> bytes:
     data = from_base64(value) if isinstance(value, str) else b""
     if not data or (length is not None and len(data) != length):
-        raise ValueError("mesh.json has bytes that cannot be")
+        raise ValueError("mesh.json has an invalid key or certificate")
     return data
 
 
@@ -215,7 +212,7 @@ def _is_port(value: object) -> bool:
 
 def _profile(value: object) -> NodeProfile:
     if not isinstance(value, dict):
-        raise ValueError("mesh.json has a profile that cannot be")
+        raise ValueError("mesh.json has an invalid profile")
     return read_profile(value)
 
 
@@ -230,12 +227,12 @@ def _contact(value: object) -> Contact:
     match value:
         case {"curve": curve, "endpoints": list(endpoints), **rest} if len(endpoints) <= MAX_ENDPOINTS:
             found = _endpoint(rest["found"]) if "found" in rest else None
-            return Contact(_octets(curve, KEY_BYTES), tuple(_endpoint(endpoint) for endpoint in endpoints), found)
-    raise ValueError("mesh.json has a contact that cannot be")
+            return Contact(_decode_bytes(curve, KEY_BYTES), tuple(_endpoint(endpoint) for endpoint in endpoints), found)
+    raise ValueError("mesh.json has an invalid contact")
 
 
 def _endpoint(value: object) -> Endpoint:
     match value:
         case {"host": str(host), "port": int(port)} if 0 < len(host) <= 255 and _is_port(port):
             return Endpoint(host, port)
-    raise ValueError("mesh.json has an endpoint that cannot be")
+    raise ValueError("mesh.json has an invalid endpoint")

@@ -25,17 +25,18 @@ from smeg.edges.disk.keyfiles import (
 )
 from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.model.new_keys import KeptKey, PlannedKey
 from smeg.model.stored import StoredMesh
 
 BACKED_UP = "backed-up"
-"""An empty file in the folder. It says that a backup has the keys, too."""
+"""An empty marker file: a backup has the keys, too."""
 EXPORTED = "root-exported"
-"""An empty file in the folder. It says that the root key is also in a file of its own somewhere else."""
+"""An empty marker file: the user has exported the root key."""
 ENDPOINTS = "endpoints"
 """A file with the endpoints at which WireGuard has answered after others had not, the latest first. It only saves time,
 so it is ignored if it cannot be read."""
 _ENDPOINTS_BYTES = 64 * 1024
-_UNUSABLE = "key-file-missing", "key-file-damaged"
+_UNUSABLE_KEY = ("key-file-missing", "key-file-damaged")
 
 
 class MeshFolder:
@@ -46,7 +47,7 @@ class MeshFolder:
         self._description = path / "mesh.json"
 
     def is_mesh(self) -> bool:
-        """Whether the mesh exists: it was described, and has not been removed since."""
+        """Whether the mesh exists: it was committed, and has not been removed since."""
         return self._description.is_file()
 
     def read(self, problems: list[Problem]) -> StoredMesh:
@@ -54,40 +55,42 @@ class MeshFolder:
 
         Raises `ValueError` if the mesh is unfinished or damaged, and `LocalError` (`mesh-newer`).
         """
-        described = self._read_description()
+        description = self._read_description()
         try:
-            self._commit_staged_keys(described.keys)
+            self._commit_staged_keys(description.keys)
             wireguard = read_secret(self.path / "wireguard.key")
         except LocalError as error:
-            if error.problem.code not in _UNUSABLE:
+            if error.problem.code not in _UNUSABLE_KEY:
                 raise
             raise ValueError(error.problem.message) from error
-        if x25519_public(wireguard) != described.keys["wireguard"]:
+        if x25519_public(wireguard) != description.keys["wireguard"]:
             raise ValueError("wireguard.key is not the key that mesh.json names")
+        planned = self._read_temporary_key("planned", description.keys)
+        former = self._read_temporary_key("former", description.keys)
         return StoredMesh(
             self.path.name,
-            described.name,
-            described.root,
-            described.interface,
-            described.listen_port,
+            description.name,
+            description.root,
+            description.interface,
+            description.listen_port,
             wireguard,
-            described.admission,
-            described.contacts,
+            description.admission,
+            description.contacts,
             _read_key(self.path / "root.key", problems),
             _read_key(self.path / "admin.key", problems),
-            statics=described.statics,
-            profile=described.profile,
-            planned=described.planned_key(self._read_temporary_key("planned", described.keys)),
-            former=described.former_key(self._read_temporary_key("former", described.keys)),
+            statics=description.statics,
+            profile=description.profile,
+            planned=PlannedKey(planned, description.planned_overlap) if planned is not None else None,
+            former=KeptKey(former, *description.former) if former is not None else None,
             worked=self._read_endpoints(),
-            restored=described.restored,
-            stale=described.stale,
+            restored=description.restored,
+            stale=description.stale,
         )
 
     def _read_temporary_key(self, stem: str, public: Mapping[str, bytes]) -> Secret | None:
         """A planned or former key. The mesh works without it, so a damaged one is treated as missing."""
-        found = _read_key(self.path / f"{stem}.key") if stem in public else None
-        return found if found is not None and x25519_public(found) == public[stem] else None
+        secret = _read_key(self.path / f"{stem}.key") if stem in public else None
+        return secret if secret is not None and x25519_public(secret) == public[stem] else None
 
     def _read_endpoints(self) -> tuple[Endpoint, ...]:
         try:
@@ -99,18 +102,18 @@ class MeshFolder:
     def write_endpoints(self, endpoints: Iterable[Endpoint]) -> None:
         write_file(self.path / ENDPOINTS, "".join(f"{endpoint}\n" for endpoint in endpoints).encode(), PRIVATE_FILE)
 
-    def has_only_keys(self) -> bool:
+    def has_keys_without_copy(self) -> bool:
         """Whether this mesh has a root or admin key that is nowhere else. If the root key was exported, the admin key
         is not needed, because the root key can make others."""
-        safe = any((self.path / name).exists() for name in (BACKED_UP, EXPORTED))
-        return self.is_mesh() and bool(self._authority_files()) and not safe
+        has_copy = any((self.path / name).exists() for name in (BACKED_UP, EXPORTED))
+        return self.is_mesh() and bool(self._authority_files()) and not has_copy
 
-    def has_only_root(self) -> bool:
+    def has_root_without_copy(self) -> bool:
         """Whether this mesh has a root key that is nowhere else."""
-        return self.has_only_keys() and (self.path / "root.key").exists()
+        return self.has_keys_without_copy() and (self.path / "root.key").exists()
 
     def prepare(self) -> bool:
-        """Finish or set aside what an earlier failure has left. Returns whether the mesh exists."""
+        """Complete an interrupted save, or set a damaged folder aside. Returns whether the mesh exists."""
         if not os.path.lexists(self.path):
             return False
         try:
@@ -121,7 +124,7 @@ class MeshFolder:
         return True
 
     def stage(self, mesh: StoredMesh) -> None:
-        """Write the key files. A key that replaces another waits beside it until `describe`."""
+        """Write the key files. A key that replaces another waits beside it until `commit`."""
         private_folder(self.path)
         for stem, key in secrets(mesh).items():
             path = self.path / f"{stem}.key"
@@ -129,7 +132,7 @@ class MeshFolder:
             if present != key:
                 write_secret(path if present is None else beside(path, ".next"), key)
 
-    def describe(self, description: bytes) -> None:
+    def commit(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
         write_file(self._description, description, PRIVATE_FILE)
         self._commit_staged_keys(parse(description, self.path.name).keys)
@@ -173,7 +176,8 @@ class MeshFolder:
         return kept
 
     def remove(self) -> None:
-        """Remove `mesh.json` first, then the keys because of which the rest would be set aside, and then the rest."""
+        """Delete the folder. `mesh.json` and the root and admin keys go first, so that the next start deletes whatever
+        a crash leaves of it."""
         self._description.unlink(missing_ok=True)
         sync_folder(self.path)
         for stem in ("root", "admin"):
@@ -192,7 +196,7 @@ class MeshFolder:
         return parse(data, self.path.name)
 
     def _commit_staged_keys(self, public: Mapping[str, bytes]) -> None:
-        """Put the waiting key files that `mesh.json` names in place, and remove the others. Planned and former keys
+        """Rename the `.next` files whose keys `mesh.json` names, and remove the others. Planned and former keys
         that it no longer names are removed, too."""
         for stem, public_key in PUBLIC_KEY_OF.items():
             path = self.path / f"{stem}.key"
@@ -212,10 +216,10 @@ class MeshFolder:
         names = {f"{stem}.key{suffix}" for stem in ("root", "admin") for suffix in ("", ".next")}
         return set(os.listdir(self.path)) & names
 
-    def _rename(self, why: str) -> Path:
+    def _rename(self, reason: str) -> Path:
         """Give the folder a name under which it is not loaded. Returns its new path."""
         number = 1
-        while os.path.lexists(aside := beside(self.path, f".{why}-{number}")):
+        while os.path.lexists(aside := beside(self.path, f".{reason}-{number}")):
             number += 1
         os.rename(self.path, aside)
         sync_folder(self.path.parent)
@@ -227,7 +231,7 @@ def _read_key(path: Path, problems: list[Problem] | None = None) -> Secret | Non
     try:
         return read_secret(path)
     except LocalError as error:
-        if error.problem.code not in _UNUSABLE:
+        if error.problem.code not in _UNUSABLE_KEY:
             raise
         if problems is not None and error.problem.code == "key-file-damaged":
             problems.append(error.problem)

@@ -14,8 +14,7 @@ from smeg.config.configuration import defaults
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 
 FILE = "name"
-_MOST = 64
-"""bytes of the file."""
+_MAX_BYTES = 64
 
 
 def write_name(folder: Path, name: str) -> None:
@@ -27,5 +26,5 @@ def write_name(folder: Path, name: str) -> None:
 def read_name(folder: Path) -> str:
     """Empty if there is no such file."""
     with suppress(OSError, UnicodeDecodeError), open(folder / FILE, "rb") as file:
-        return file.read(_MOST).decode().strip()
+        return file.read(_MAX_BYTES).decode().strip()
     return ""

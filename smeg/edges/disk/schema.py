@@ -52,8 +52,8 @@ def refuse_newer(path: Path, version: int, known: int) -> LocalError:
     go back to an older copy if there is one."""
     message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {known})"
     hint = "install the newer version again"
-    found = (_COPY.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
-    older = max((int(match[1]) for match in found if match is not None and int(match[1]) <= known), default=None)
+    copies = (_COPY.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
+    older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= known), default=None)
     if older is not None:
         old, new, log = (shlex.quote(str(beside(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
         hint += f"; or go back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"

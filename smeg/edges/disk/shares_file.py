@@ -1,4 +1,4 @@
-"""Reads and writes the file that holds the networks of `smeg-cli share`."""
+"""`shares.json`: the networks that this host shares, as set by `smeg-cli share`."""
 
 from __future__ import annotations
 

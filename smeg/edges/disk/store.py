@@ -25,8 +25,8 @@ from pathlib import Path
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret, new_secret
 from smeg.documents.signing import MAX_REMOVE
-from smeg.edges.disk.backup import MESHES, finish, take
-from smeg.edges.disk.document_table import DATABASE, RELEARN, DocumentTable
+from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
+from smeg.edges.disk.document_table import DATABASE, RELEARN_HINT, DocumentTable
 from smeg.edges.disk.endings import add_ending, forget_endings, read_endings
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
@@ -64,7 +64,7 @@ class Store:
         self._entropy = entropy
         self._lock = StateLock(folder)
         try:
-            finish(folder)
+            finish_restore(folder)
         except BaseException:
             self._lock.close()
             raise
@@ -80,7 +80,7 @@ class Store:
 
         - `key-file-exposed` for any key
         - `key-file-damaged` for this node's own keys
-        - `key-file-missing` for this node's own keys, if there are meshes already, which new keys would not open
+        - `key-file-missing` for this node's own keys, if there are meshes already
         - `database-newer`, `store-failed`
         """
         self._check_open()
@@ -88,17 +88,18 @@ class Store:
         with system_calls(f"read the state in {self._folder}"):
             clear_temporaries(self._folder)
             private_folder(self._meshes)
-            used = any(self._meshes.glob("*/mesh.json"))
+            has_meshes = any(self._meshes.glob("*/mesh.json"))
             if self._is_replaced():
-                # These keys belong to the other machine now.
-                used = False
+                # The keys belong to the other machine now. The only meshes here have ended, and need no keys.
+                has_meshes = False
                 for name in ("identity.key", "curve.key"):
                     (self._folder / name).unlink(missing_ok=True)
-            identity = self._own_key(self._folder / "identity.key", used)
-            curve = self._own_key(self._folder / "curve.key", used)
-            if self._documents.open() and used:
+            identity = self._read_or_create_key(self._folder / "identity.key", has_meshes)
+            curve = self._read_or_create_key(self._folder / "curve.key", has_meshes)
+            is_new_database = self._documents.open()
+            if is_new_database and has_meshes:
                 message = f"the database {self._folder / DATABASE} was missing or empty, so a new one was created"
-                problems.append(Problem("database-damaged", message, RELEARN))
+                problems.append(Problem("database-damaged", message, RELEARN_HINT))
             meshes, not_loaded = self._load_meshes(problems)
         documents = self._documents.read()
         with suppress(LocalError):
@@ -110,8 +111,7 @@ class Store:
         return Loaded(identity, curve, loaded, tuple(problems), read_endings(self._folder))
 
     def load_mesh(self, mesh: str) -> StoredMesh:
-        """Load one mesh again. Call `take_problems` afterwards, because a damaged database leaves the mesh without
-        documents.
+        """Load one mesh again. If the database is damaged, the mesh has no documents.
 
         Raises `LocalError`: `mesh-unknown`, `mesh-damaged`, `mesh-newer`, `key-file-exposed`.
         """
@@ -141,27 +141,23 @@ class Store:
         _check_sizes(mesh.documents)
         with system_calls(f"save mesh {mesh.id} in {folder.path}"):
             private_folder(self._meshes)
-            known = folder.prepare()
+            exists = folder.prepare()
             try:
                 folder.stage(mesh)
-                if known:
+                if exists:
                     self._documents.replace(mesh.id, (), mesh.documents)
                 else:
                     self._documents.replace_all(mesh.id, mesh.documents)
-                folder.describe(description)
+                folder.commit(description)
             except BaseException:
-                if not known:
+                if not exists:
                     with suppress(OSError):
                         folder.remove()
                 raise
-        if not known:
-            # A user who enters a mesh knows by now how the last one ended.
+        if not exists:
+            # The user has entered a new mesh, so the notices about ended ones are no longer needed.
             with suppress(OSError):
                 forget_endings(self._folder)
-
-    def save_documents(self, mesh: str, documents: tuple[bytes, ...]) -> None:
-        """Add documents to a mesh, all or none. Raises the same errors as `replace_documents`."""
-        self.replace_documents(mesh, (), documents)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
         """Delete the documents with these hashes (BLAKE2b-256) and add others, all or nothing. Unknown hashes are
@@ -178,7 +174,7 @@ class Store:
         """Remove a mesh with its keys and documents. Does nothing if there is no such mesh. After a failure, call it
         again.
 
-        If the mesh has `ended` although nobody here asked for it, that is noted.
+        `ended` is the reason, if the user of this node has not asked for it. It is saved for `status`.
 
         A root or admin key may be the only authority over a mesh that others are still in. So a folder with such a key
         is renamed, and loses only its WireGuard keys. Then its new path is returned.
@@ -195,9 +191,9 @@ class Store:
         return kept
 
     def take_backup(self) -> Path:
-        """Save everything in one archive, a private file in the state folder. See `backup.take`."""
+        """Save everything in one archive, a private file in the state folder. See `backup.write_archive`."""
         self._check_open()
-        return take(self._folder, self._documents)
+        return write_archive(self._folder, self._documents)
 
     def note_backup(self, meshes: Iterable[str]) -> None:
         """Note that the keys of these meshes are saved somewhere else, too."""
@@ -220,16 +216,16 @@ class Store:
 
     def only_here(self) -> frozenset[str]:
         """The meshes with a root or admin key that has been saved nowhere else."""
-        return self._meshes_where(MeshFolder.has_only_keys)
+        return self._meshes_where(MeshFolder.has_keys_without_copy)
 
     def roots_only_here(self) -> frozenset[str]:
         """The meshes with a root key that has been saved nowhere else."""
-        return self._meshes_where(MeshFolder.has_only_root)
+        return self._meshes_where(MeshFolder.has_root_without_copy)
 
-    def _meshes_where(self, wanted: Callable[[MeshFolder], bool]) -> frozenset[str]:
+    def _meshes_where(self, predicate: Callable[[MeshFolder], bool]) -> frozenset[str]:
         with system_calls(f"read {self._meshes}"):
             names = [name for name in os.listdir(self._meshes) if _MESH_ID.fullmatch(name)]
-            return frozenset(name for name in names if wanted(MeshFolder(self._meshes / name)))
+            return frozenset(name for name in names if predicate(MeshFolder(self._meshes / name)))
 
     def close(self) -> None:
         """Close the database, and then release the folder. May be called again."""
@@ -255,12 +251,13 @@ class Store:
         return folder
 
     def _is_replaced(self) -> bool:
-        """Whether another machine has taken the place of this one in all its meshes."""
+        """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
         return not meshes and any(ended.problem.code == REPLACED for ended in read_endings(self._folder))
 
-    def _own_key(self, path: Path, used: bool) -> Secret:
-        if os.path.lexists(path) or used:
+    def _read_or_create_key(self, path: Path, has_meshes: bool) -> Secret:
+        """A missing key is an error if there are meshes: their certificates name the old key."""
+        if os.path.lexists(path) or has_meshes:
             return read_secret(path)
         secret = new_secret(self._entropy)
         write_secret(path, secret)
@@ -299,5 +296,5 @@ class Store:
 def _check_sizes(documents: Iterable[bytes]) -> None:
     for document in documents:
         if not 0 < len(document) <= MAX_REMOVE:
-            message = f"a document of {len(document)} bytes cannot be kept: the bound is {MAX_REMOVE}"
+            message = f"a document of {len(document)} bytes cannot be saved: the limit is {MAX_REMOVE}"
             raise LocalError("mesh-invalid", message, "split it")
