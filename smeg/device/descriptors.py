@@ -5,24 +5,29 @@ from __future__ import annotations
 from collections.abc import Callable
 
 Watch = Callable[[tuple[int, ...]], None]
-"""Sets the descriptors to wait for. The actor gets a `Readable` when one of them can be read. This is called again
-whenever the set changes."""
+"""Sets the descriptors to wait for, in place of the earlier ones. The actor gets a `Readable` when one can be read."""
 
 
 class Descriptors:
     def __init__(self, watch: Watch) -> None:
         self._watch = watch
-        self._parts: dict[int, tuple[int, ...]] = {}
+        self._parts: list[tuple[int, ...]] = []
+        self._is_closed = False
 
     def part(self) -> Watch:
         """Returns the function for one part of the actor. It does not change what the other parts wait for."""
         number = len(self._parts)
-        self._parts[number] = ()
+        self._parts.append(())
 
         def watch(descriptors: tuple[int, ...]) -> None:
-            if descriptors == self._parts[number]:
-                return
-            self._parts[number] = descriptors
-            self._watch(tuple(each for part in self._parts.values() for each in part))
+            if descriptors != self._parts[number] and not self._is_closed:
+                self._parts[number] = descriptors
+                self._watch(tuple(each for part in self._parts for each in part))
 
         return watch
+
+    def close(self) -> None:
+        """Wait for no descriptor any more."""
+        if not self._is_closed and any(self._parts):
+            self._watch(())
+        self._is_closed = True

@@ -1,10 +1,11 @@
 """Computes what this node's interface in one mesh should look like: a pure function of members, liveness and routes.
 
 `derived_paths.py` works out with which members this node has tunnels, and which tunnel leads to which member. The
-prefixes behind a member go into the same tunnel as its address, as the chosen routes say.
+prefixes behind a member go into the same tunnel as its address, as the chosen routes say. A pruned member is no
+peer of the interface, so no route leads into a dead tunnel.
 
 WireGuard gives each prefix to one peer, and each packet to the peer with the longest match. So the prefixes of two
-peers may contain each other, but are never equal. While news is on its way, a route for forwarded packets and a route
+peers may contain each other, but are never equal. While routes converge, a route for forwarded packets and a route
 for this node's own packets may give the same prefix to two peers. Then the route for forwarded packets counts for both.
 """
 
@@ -13,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import IPv4Network, IPv6Address, IPv6Interface, IPv6Network
+from ipaddress import IPV6LENGTH, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 
 from smeg.device.derived_paths import derive_paths
 from smeg.device.former_keys import with_former
@@ -26,7 +27,6 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.model import ipv4
 from smeg.model.device import DeviceState, Table, WgPeer
-from smeg.model.forwarding import Need
 from smeg.model.load_sharing import OVERLAY_BITS
 from smeg.model.members import Members
 from smeg.model.static_clients import StaticClient
@@ -34,11 +34,8 @@ from smeg.prefixes import prefix as prefix_of
 
 ChooseEndpoints = Callable[[Sequence[Member]], Sequence[Endpoint | None]]
 """Chooses an endpoint for each of these members: a literal address to which this host has a route, or None."""
-
-
-HOST = 128
 Tables = Mapping[Table, set[IPv6Network]]
-"""Kernel routes."""
+"""The kernel routes in each table."""
 
 
 @dataclass(frozen=True)
@@ -64,35 +61,29 @@ class View:
     """IPv4 prefixes that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Exit actor makes the routes."""
     detours: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """Member → the neighbour that gets its packets, where that was agreed on and differs from what every node
-    derives."""
+    """The paths that this node has agreed on (`PathsChanged.hops`): member → the neighbour that gets its packets. For a
+    direct path that is the member itself."""
     dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Members with which a tunnel was agreed on, and the endpoints where they may be."""
+    """Members with which a direct path is being tried or used, and the endpoints where they may be."""
     dial_back_keys: tuple[bytes, ...] = ()
     """WireGuard keys with which other nodes shake hands once, to test whether their packets get through."""
     rekeyed: frozenset[NodeKey] = frozenset()
     """Members that can still be reached by their former keys, too."""
     down: frozenset[NodeKey] = frozenset()
     """Members whose daemon is down while the host is up."""
-    silent: frozenset[NodeKey] = frozenset()
+    silent_peers: frozenset[NodeKey] = frozenset()
     """For a client: peers whose tunnels do not answer, or answer only through a relay."""
 
     @cached_property
     def hops(self) -> Hops:
         """How this node, which has to be a member, reaches the others."""
         own = self.members[self.own]
-        return derive_paths(own, self.members, self.pruned, self.detours, self.dialled, self.silent, self.down)
+        return derive_paths(own, self.members, self.pruned, self.detours, self.dialled, self.silent_peers, self.down)
 
-    def forwarding(self, relays: bool, bridges: bool, leads_beyond: bool) -> Need:
-        """The packets that this node has to forward for others. `relays`: whether other members send packets to each
-        other through this node. `bridges`: whether they reach other meshes through it. `leads_beyond`: whether it
-        offers them the networks behind it."""
+    @property
+    def is_client(self) -> bool:
         own = self.members.get(self.own)
-        if own is not None and own.role is Role.CLIENT:
-            return Need(False, False)
-        # Packets in tunnels between other members are passed on as they come, and need no forwarding.
-        decrypts = (relays or bool(self.members.rings.clients)) and bool(self.members.decrypting_relays)
-        return Need(bridges or decrypts or bool(self.static_clients), leads_beyond, self.behind)
+        return own is not None and own.role is Role.CLIENT
 
 
 def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
@@ -101,25 +92,19 @@ def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     if own is None:
         return None
     table, hops = view.members.table, view.hops
-    # The members are in key order. If two claim the same WireGuard key, the lower one gets it. Nobody gets this node's
-    # own.
-    neighbours = [table[key] for key in view.members.ranks.keys if key in hops.neighbours]
-    first: dict[bytes, Member] = {own.certified.wireguard: own}
-    for member in neighbours:
-        first.setdefault(member.certified.wireguard, member)
-    neighbours = [member for member in neighbours if first[member.certified.wireguard] is member]
+    neighbours = _neighbours(view)
     allowed: dict[NodeKey, list[IPv6Network]] = {member.key: [] for member in neighbours}
-    for member in _at_their_addresses([table[key] for key in sorted(hops.to)], own, view.members):
+    for member in _address_holders(view):
         hop = hops.to[member.key]
         if hop in allowed:
             allowed[hop].append(host_prefix(member.address))
-    tables, behind = _routes(view, hops, allowed.keys())
+    tables, behind = _routes(view, allowed.keys())
     for key, prefixes in behind.items():
         allowed[key] += prefixes
     # WireGuard finds a neighbour at its own endpoint, or at that of the relay to it.
     endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # Only clients have to keep a NAT mapping open. The tunnel with the relay does it for all tunnels that it relays.
-    keepalive = view.keepalive if own.role is Role.CLIENT else 0
+    keepalive = view.keepalive if view.is_client else 0
     peers = {
         member.certified.wireguard: WgPeer(
             member.certified.wireguard,
@@ -138,29 +123,48 @@ def desired_state(view: View, choose: ChooseEndpoints) -> DeviceState | None:
     peers |= _static_client_peers(view, taken)
     peers |= {key: WgPeer(key) for key in view.dial_back_keys if key not in taken}
     return DeviceState(
-        own.certified.wireguard,
-        view.listen_port,
-        view.mtu,
-        True,
-        (IPv6Interface((own.address, 128)),),
-        tuple(sorted(tables[Table.MAIN])),
-        peers,
-        tuple(sorted(tables[Table.UNMARKED])),
-        tuple(sorted(tables[Table.OWN])),
+        public_key=own.certified.wireguard,
+        listen_port=view.listen_port,
+        mtu=view.mtu,
+        up=True,
+        addresses=(IPv6Interface((own.address, IPV6LENGTH)),),
+        routes=tuple(sorted(tables[Table.MAIN])),
+        peers=peers,
+        unmarked_routes=tuple(sorted(tables[Table.UNMARKED])),
+        own_routes=tuple(sorted(tables[Table.OWN])),
         behind=view.behind,
     )
 
 
+def _neighbours(view: View) -> list[Member]:
+    """The members that become peers of the interface. If several claim one WireGuard key, the one with the lowest node
+    key gets it. Nobody gets this node's own."""
+    holders: dict[bytes, Member] = {}
+    for member in (view.members[key] for key in sorted(view.hops.neighbours)):
+        holders.setdefault(member.certified.wireguard, member)
+    holders.pop(view.members[view.own].certified.wireguard, None)
+    return list(holders.values())
+
+
+def _address_holders(view: View) -> Iterable[Member]:
+    """The members that get packets. The same rule as in `_neighbours` applies if several claim one address."""
+    holders: dict[IPv6Address, Member] = {}
+    for member in (view.members[key] for key in sorted(view.hops.to)):
+        holders.setdefault(member.address, member)
+    holders.pop(view.members[view.own].address, None)
+    return holders.values()
+
+
 def _static_client_peers(view: View, taken: Collection[bytes]) -> Iterable[tuple[bytes, WgPeer]]:
     """The tunnels with static clients. `taken` are the WireGuard keys of members."""
-    given: set[IPv6Network] = set()
+    assigned: set[IPv6Network] = set()
     for key in (client.wireguard for client in view.static_clients):
         prefix = host_prefix(overlay_address(view.mesh, key))
         if key in taken or not _is_free(prefix, view):
             continue
         address = ipv4.mapped(IPv4Network(ipv4.static_client_address(view.mesh, key)))
-        prefixes = (address, prefix) if view.ipv4 and address not in given else (prefix,)
-        given.add(address)
+        prefixes = (address, prefix) if view.ipv4 and address not in assigned else (prefix,)
+        assigned.add(address)
         yield key, WgPeer(key, prefixes, None, 0)
 
 
@@ -169,48 +173,37 @@ def _is_free(prefix: IPv6Network, view: View) -> bool:
     return view.members.at(prefix.network_address) is None
 
 
-def _at_their_addresses(members: list[Member], own: Member, all_members: Members) -> Iterable[Member]:
-    """The members that get the address that they claim. `members` is in key order: if several claim one address, the
-    lowest gets it. Nobody gets this node's own."""
-    if all_members.addresses_differ:
-        return members
-    holders: dict[IPv6Address, Member] = {own.address: own}
-    for member in members:
-        holders.setdefault(member.address, member)
-    return [member for member in members if holders[member.address] is member]
-
-
-def _routes(view: View, hops: Hops, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
+def _routes(view: View, neighbours: Collection[NodeKey]) -> tuple[Tables, dict[NodeKey, list[IPv6Network]]]:
     """The kernel routes by table, and the prefixes that each neighbour gets in addition to the addresses of members."""
-    overlay = overlay_prefix(view.mesh)
+    overlay, hops = overlay_prefix(view.mesh), view.hops
     tables: Tables = {Table.MAIN: {overlay}, Table.UNMARKED: set(), Table.OWN: set()}
     behind: dict[NodeKey, list[IPv6Network]] = {}
     if hops.default is not None and hops.default in neighbours:
         behind[hops.default] = [overlay]
-    for prefix, via in ((route.prefix, route.via) for route in view.ipv4):
-        if via in view.members and via not in view.pruned and hops.via(via) == via in neighbours:
-            behind.setdefault(via, []).append(prefix)
+    for route in view.ipv4:
+        if route.via in neighbours and route.via not in view.pruned and hops.via(route.via) == route.via:
+            behind.setdefault(route.via, []).append(route.prefix)
     if not view.routes and not view.own_routes:
         return tables, behind
-    found = ipv6_numbers(endpoint for key in neighbours for endpoint in view.members.table[key].record.wireguard)
-    given: set[IPv6Network] = set()
-    for routes, own in ((view.routes, False), (view.own_routes, True)):
+    underlay = ipv6_numbers(endpoint for key in neighbours for endpoint in view.members[key].record.wireguard)
+    assigned: set[IPv6Network] = set()
+    for routes, are_own in ((view.routes, False), (view.own_routes, True)):
         for route in routes:
             prefix, via = route.prefix, route.via
-            lives = via in view.members and via not in view.pruned and via != view.own
-            hop = hops.via(via) if lives else None
+            is_alive = via in view.members and via not in view.pruned and via != view.own
+            hop = hops.via(via) if is_alive else None
             if hop is None or hop not in neighbours:
                 continue
             if prefix.subnet_of(overlay):
                 # A static client behind a peer. The whole overlay is already routed to the interface.
-                if prefix.prefixlen == HOST and prefix not in given and _is_free(prefix, view):
-                    given.add(prefix)
+                if prefix.prefixlen == IPV6LENGTH and prefix not in assigned and _is_free(prefix, view):
+                    assigned.add(prefix)
                     behind.setdefault(hop, []).append(prefix)
                 continue
-            if prefix not in given:
-                given.add(prefix)
+            if prefix not in assigned:
+                assigned.add(prefix)
                 behind.setdefault(hop, []).append(prefix)
-            tables[Table.OWN if own else table_for(route, found)].add(prefix)
+            tables[Table.OWN if are_own else table_for(route, underlay)].add(prefix)
     return {table: joined(prefixes) for table, prefixes in tables.items()}, behind
 
 
@@ -226,12 +219,12 @@ def joined(prefixes: set[IPv6Network]) -> set[IPv6Network]:
             parts.setdefault(prefix.prefixlen, set()).add(int(prefix.network_address))
     if not parts:
         return prefixes
-    found = set(prefixes)
+    result = set(prefixes)
     for length in range(max(parts), OVERLAY_BITS, -1):
-        half = 1 << 128 - length
+        half = 1 << (IPV6LENGTH - length)
         halves = {low for low in parts.get(length, ()) if not low & half and low | half in parts[length]}
         for low in halves:
-            found -= {prefix_of(low, length), prefix_of(low | half, length)}
-            found.add(prefix_of(low, length - 1))
+            result -= {prefix_of(low, length), prefix_of(low | half, length)}
+            result.add(prefix_of(low, length - 1))
         parts.setdefault(length - 1, set()).update(halves)
-    return found
+    return result

@@ -1,15 +1,20 @@
 """The interface with this node's former WireGuard key. It exists beside the interface with the present key.
 
-Usually an earlier actor has created it. It keeps its tunnels, and is removed when the former key expires.
+Usually an earlier actor has created it. It gets the same peers as the present interface, and is removed when the former
+key expires. `former_keys.py` has the other side: how members reach this interface.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from ipaddress import IPv6Interface
+from math import inf
 
-from smeg.device.former_keys import second_interface
-from smeg.device.interface import Interface, OpenBackend
+from smeg.device.desired_state import View
+from smeg.device.interface import RETRY_AFTER, Interface, OpenBackend
+from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.device import DeviceState, InterfaceSpec, WgPeer
 from smeg.model.forwarding import NOTHING
@@ -17,105 +22,117 @@ from smeg.model.members import Members
 from smeg.model.new_keys import KeptKey
 from smeg.schedule import Schedule
 
-TRY_AGAIN = 5.0
-"""Seconds from a failure until the next attempt."""
-HAND_OVER = 0.25
-"""Seconds for which packets from this host to members still leave by the former interface. After that, the members have
-heard of the new key."""
+PREFERRED_FOR = 0.25
+"""Seconds for which packets from this host still leave by the former interface. Then the members know the new key."""
 KEEP_TUNNELS_FOR = 10.0
-"""Seconds for which its tunnels stay as they are, because actors that have just started agree on paths again."""
+"""Seconds for which the former interface keeps its own peers, because the restarted actors agree on paths again."""
 
 
 class FormerInterface:
-    """`spec` is the one of the present interface. `wall` gives seconds since 1970."""
+    """`spec` describes the present interface. `wall` gives seconds since 1970."""
 
     def __init__(
         self, mesh: str, kept: KeptKey | None, spec: InterfaceSpec, open_backend: OpenBackend, wall: Callable[[], int]
     ) -> None:
         self._mesh = mesh
-        self._kept = kept
         self._wall = wall
+        self.name = ""
+        """Empty if this node has no former key."""
         self._interface: Interface | None = None
+        self._expires_at = 0
+        """Seconds since 1970."""
         if kept is not None:
-            spec = replace(spec, name=kept.interface, private_key=kept.secret, listen_port=kept.port)
-            self._interface = Interface(spec, open_backend)
-        self._target: DeviceState | None = None
-        """The state that the present interface should have."""
+            self.name = kept.interface
+            self._expires_at = kept.until
+            spec = replace(spec, name=kept.interface, private_key=kept.secret)
+            self._interface = Interface(spec, open_backend, (kept.port,))
+        self._present: DeviceState | None = None
+        """The desired state of the present interface."""
         self._members = Members()
-        self._follows_at = 0.0
-        """The time from which this interface has the same tunnels as the present one."""
-        self._leads = True
-        self._due: float | None = None
-        """When to update this interface."""
+        self._keep_tunnels_until = 0.0
+        self._is_preferred = True
+        self._apply_at = inf
 
-    def follow(self, target: DeviceState, members: Members, counts: bool, now: float) -> None:
-        """The present interface should have this state from now on. `counts`: whether the members still use the former
-        key."""
-        if self._interface is None or target is self._target:
+    def mirror(self, present: DeviceState, view: View, now: float) -> None:
+        """The present interface has this state from now on."""
+        if self._interface is None:
             return
-        if not counts:
+        if view.own not in view.rekeyed:
+            # The members do not use the former key any more.
             self.close()
             return
-        first, self._target, self._members = self._target is None, target, members
-        if first:
-            self._follows_at = now + KEEP_TUNNELS_FOR
+        if self._present is None:
+            self._keep_tunnels_until = now + KEEP_TUNNELS_FOR
+            self._apply_at = now + PREFERRED_FOR
+        self._present = present
+        self._members = view.members
         self._apply(now)
-        if first:
-            self._due = now + HAND_OVER
 
     def act(self, schedule: Schedule) -> None:
-        if schedule.is_due(self._due):
-            now = schedule.now
-            self._due, self._leads = self._follows_at if now < self._follows_at else None, False
-            self._apply(now)
+        if schedule.is_due(self._apply_at):
+            self._apply_at = self._keep_tunnels_until if schedule.now < self._keep_tunnels_until else inf
+            self._is_preferred = False
+            self._apply(schedule.now)
 
     def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another program has changed the interface."""
-        if self._interface is None or self._kept is None:
-            return
-        if self._kept.until <= self._wall():
+        interface = self._interface
+        if self._expires_at <= self._wall():
             self.close()
-        elif self._interface.backend is not None:
-            if not self._interface.is_unchanged(self._interface.backend):
+        elif interface is not None and interface.is_open:
+            if not interface.is_unchanged():
                 self._apply(now)
-            self._interface.let_pass(NOTHING, manage=False)
+            interface.let_pass(NOTHING, manage=False)
 
     def close(self) -> None:
         """Remove the interface, even if only an earlier daemon has opened it."""
-        interface, self._interface, self._due = self._interface, None, None
-        if interface is None or self._kept is None:
+        interface = self._interface
+        if interface is None:
             return
-        try:
-            if interface.backend is None:
-                interface.open((self._kept.port,))
+        self._interface = None
+        self._apply_at = inf
+        # If the interface does not exist and cannot be created, there is nothing to remove.
+        with suppress(LocalError):
+            if not interface.is_open:
+                interface.open()
             interface.close()
-        except LocalError:
-            # The interface does not exist and cannot be created, so there is nothing to remove.
-            return
 
     def _apply(self, now: float) -> None:
-        interface, kept, target = self._interface, self._kept, self._target
-        if interface is None or kept is None or target is None:
-            return
-        if kept.until <= self._wall():
+        if self._expires_at <= self._wall():
             self.close()
+        interface, present = self._interface, self._present
+        if interface is None or present is None:
             return
         try:
-            backend = interface.backend or interface.open((kept.port,))[0]
+            backend = interface.backend or interface.open()[0]
             # Only the present interface has routes to single members, which limit the size of packets.
             backend.limit_packet_sizes({})
-            wanted = second_interface(target, self._mesh, kept.public, kept.port, self._leads)
-            interface.change(backend, replace(wanted, peers=self._peers(interface, target, now)))
+            wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
+            interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
             interface.let_pass(NOTHING, manage=False)
         except LocalError:
-            self._due = now + TRY_AGAIN
+            self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 
-    def _peers(self, interface: Interface, target: DeviceState, now: float) -> Mapping[bytes, WgPeer]:
+    def _peers(self, interface: Interface, present: DeviceState, now: float) -> Mapping[bytes, WgPeer]:
         """The peers of the present interface. At first this interface keeps its own peers, except those that are no
         longer members."""
-        if now >= self._follows_at or not interface.peers:
-            return target.peers
-        keys = {member.certified.wireguard for member in self._members.table.values()}
-        kept = {key: peer for key, peer in interface.peers.items() if key in keys or key in target.peers}
+        if now >= self._keep_tunnels_until or not interface.peers:
+            return present.peers
+        keys = {member.certified.wireguard for member in self._members.table.values()} | present.peers.keys()
         # Preshared keys are agreed on for the present key only.
-        return {key: replace(peer, preshared=None) if peer.preshared else peer for key, peer in kept.items()}
+        return {key: replace(peer, preshared=None) for key, peer in interface.peers.items() if key in keys}
+
+
+def second_interface(main: DeviceState, mesh: str, key: bytes, port: int, is_preferred: bool) -> DeviceState:
+    """The interface for a second public key of this node, such as its former one, beside the interface `main`.
+    `is_preferred`: whether packets from this host to members leave through it."""
+    overlay = overlay_prefix(mesh)
+    return replace(
+        main,
+        public_key=key,
+        listen_port=port,
+        addresses=(IPv6Interface((overlay_address(mesh, key), 128)),),
+        routes=(overlay,) if is_preferred else (),
+        unmarked_routes=(),
+        own_routes=(overlay,),
+    )

@@ -6,7 +6,7 @@ end still uses that path, and accepts packets by no other.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import replace
 
 from smeg.device.derived_paths import derive_paths
@@ -16,14 +16,14 @@ from smeg.documents.keys import NodeKey
 from smeg.model.device import WgPeer
 
 
-def inherited_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey]:
-    """Member → the neighbour that gets its packets, where that was agreed on. `left` are the peers of the interface."""
+def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
+    """Member → the neighbour that gets its packets, where that was agreed on. `peers`: those of the interface."""
     own, rings = view.members.get(view.own), view.members.rings
-    prefix_owners = {prefix: peer.public_key for peer in left for prefix in peer.allowed_ips}
+    prefix_owners = {prefix: peer.public_key for peer in peers for prefix in peer.allowed_ips}
     if own is None or not prefix_owners:
         return {}
     holders = {member.certified.wireguard: key for key, member in view.members.table.items()}
-    tunnels = {holders[peer.public_key]: peer for peer in left if peer.public_key in holders}
+    tunnels = {holders[peer.public_key]: peer for peer in peers if peer.public_key in holders}
     # The tunnels that a relay passes on have its endpoint, too.
     relays = {
         tunnels[key].endpoint: key
@@ -35,7 +35,7 @@ def inherited_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey
     named = own.record.via[1:]
     with_relay_only = replace(own, record=replace(own.record, via=own.record.via[:1]))
     derived = derive_paths(with_relay_only, view.members, view.pruned, {}, ())
-    found = {}
+    agreed = {}
     for key, member in view.members.table.items():
         hop = holders.get(prefix_owners.get(host_prefix(member.address), b""))
         if hop is None or key in view.pruned or key == view.own:
@@ -47,5 +47,5 @@ def inherited_paths(view: View, left: Iterable[WgPeer]) -> dict[NodeKey, NodeKey
             continue
         # A client may change its relay without an agreement. Two peers use a relay only by agreement.
         if hop == key or (rings.is_peer(key) and rings.is_peer(view.own)):
-            found[key] = hop
-    return found
+            agreed[key] = hop
+    return agreed

@@ -1,7 +1,7 @@
 """One WireGuard interface: what it looks like now, and how it is changed to what a plan says.
 
-Reading thousands of peers from the system is slow. So their state is remembered, and changed only by the operations
-that are applied. After a failure, or when another program has changed the interface, it is read again.
+Reading thousands of peers from the system is slow. So their state is cached, and changed only by the operations that
+are applied. After a failure, or when another program has changed the interface, it is read again.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from ipaddress import IPv6Network
+from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.device.interface_model import InterfaceModel
 from smeg.device.plan import plan
@@ -33,106 +33,119 @@ from smeg.model.device import (
 from smeg.model.forwarding import Need
 
 OpenBackend = Callable[[InterfaceSpec], Backend]
+RETRY_AFTER = 5.0
+"""Seconds that callers wait after a failure."""
 BRIEF_KEEPALIVE = 25
 """Seconds. WireGuard sends a packet as soon as a keepalive is switched on. Then the old value is set again."""
 
 
 class Interface:
-    def __init__(self, spec: InterfaceSpec, open_backend: OpenBackend) -> None:
+    def __init__(self, spec: InterfaceSpec, open_backend: OpenBackend, ports: tuple[int, ...]) -> None:
+        """`ports`: the UDP ports to try in turn."""
         self._spec = spec
-        self.name, self.private_key = spec.name, spec.private_key
-        self.public_key = x25519_public(spec.private_key)
         self._open_backend = open_backend
+        self.ports = ports
+        self.name = spec.name
+        self.private_key = spec.private_key
+        self.public_key = x25519_public(spec.private_key)
         self.backend: Backend | None = None
         """None while there is no interface."""
         self._on_host: OnHost | None = None
         """The same backend, if its interface is a real one."""
-        self._known: InterfaceModel | None = None
-        """The last known state. None if the interface has to be read."""
+        self._cached: InterfaceModel | None = None
+        """None if the interface has to be read."""
+        self.addresses: tuple[IPv6Interface, ...] = ()
+        """The addresses in the last plan."""
         self.planned: Mapping[bytes, WgPeer] = {}
-        """The configuration of each peer in the last plan. If the endpoint has changed since, WireGuard has the newer
-        one."""
+        """The peers in the last plan. If a peer has roamed since, WireGuard has a newer endpoint."""
         self.needs_plan = False
-        """Whether peers were dropped, or a failure has left the interface in an unknown state."""
-        self._dropped: set[bytes] = set()
+        """Whether peers have to be reset, or a failure has left the interface in an unknown state."""
+        self._to_reset: set[bytes] = set()
         self._keepalive_counts = Counter[bytes]()
-        self.operations = Counter(dict.fromkeys(KINDS.values(), 0))
-        """How often each kind of operation was carried out."""
+        self.operation_counts = Counter(dict.fromkeys(KINDS.values(), 0))
+
+    @property
+    def is_open(self) -> bool:
+        return self.backend is not None
 
     @property
     def peers(self) -> Mapping[bytes, WgPeer]:
-        """The peers of the interface, as far as they are known without reading it."""
-        return self._known.peers if self._known is not None else {}
+        """The cached peers of the interface."""
+        return self._cached.peers if self._cached is not None else {}
 
-    def open(self, ports: Iterable[int]) -> tuple[Backend, DeviceState]:
+    def open(self) -> tuple[Backend, DeviceState]:
         """Create the interface, or adopt the existing one, on the first free port. Raises `LocalError`."""
-        failure: LocalError | None = None
-        for port in ports:
+        for port in self.ports[:-1]:
             try:
-                backend = self._open_backend(replace(self._spec, listen_port=port))
-                state = backend.read()
+                return self._open_at(port)
             except LocalError as error:
-                failure = error
-                if error.problem.code == "port-in-use":
-                    continue
-                break
-            self.backend, self._known, self.planned = backend, InterfaceModel(state), state.peers
-            self._on_host = backend if isinstance(backend, OnHost) else None
-            return backend, state
-        assert failure is not None, "there is at least one port to try"
-        raise failure
+                if error.problem.code != "port-in-use":
+                    raise
+        return self._open_at(self.ports[-1])
 
-    def close(self) -> bool:
-        """Remove the interface. Returns whether there was one."""
-        backend, self.backend, self._on_host = self.backend, None, None
+    def _open_at(self, port: int) -> tuple[Backend, DeviceState]:
+        backend = self._open_backend(replace(self._spec, listen_port=port))
+        state = backend.read()
+        self.backend = backend
+        self._on_host = backend if isinstance(backend, OnHost) else None
+        self._cached = InterfaceModel(state)
+        self.planned = state.peers
+        return backend, state
+
+    def close(self) -> None:
+        """Remove the interface, if there is one."""
+        backend = self.backend
+        self.backend = self._on_host = None
         if backend is not None:
             backend.close()
-        return backend is not None
 
-    def change(self, backend: Backend, target: DeviceState) -> tuple[tuple[Operation, ...], list[bytes]]:
-        """Change the interface to the state `target`. Returns the operations, and the peers that are new. Raises
+    def apply(self, wanted: DeviceState) -> tuple[tuple[Operation, ...], list[bytes]]:
+        """Change the open interface to this state. Returns the operations, and the peers that were added. Raises
         `LocalError`."""
+        assert self.backend is not None, "the interface is open"
         self.needs_plan = False
         try:
-            known = self._known if self._known is not None else InterfaceModel(backend.read())
+            model = self._cached if self._cached is not None else InterfaceModel(self.backend.read())
             configured = {key: peer.endpoint for key, peer in self.planned.items() if peer.endpoint is not None}
-            removals = tuple(RemovePeer(key) for key in sorted(self._dropped & known.peers.keys()))
-            self._dropped.clear()
-            known.apply(removals)
-            operations = plan(known, target, configured)
-            new = [key for key in target.peers if key not in known.peers]
-            backend.apply((*removals, *operations))
+            removals = tuple(RemovePeer(key) for key in sorted(self._to_reset & model.peers.keys()))
+            self._to_reset.clear()
+            model.apply(removals)
+            operations = plan(model, wanted, configured)
+            added = [key for key in wanted.peers if key not in model.peers]
+            self.backend.apply((*removals, *operations))
         except LocalError as error:
-            self._known = None
+            self._cached = None
             if error.problem.code == "device-gone":
-                self.backend = self._on_host = None
                 with suppress(LocalError):
-                    backend.close()
+                    self.close()
             raise
-        known.apply(operations)
-        self._known = known
-        self.planned = target.peers
-        self.operations.update(KINDS[type(operation)] for operation in operations)
-        return operations, new
+        model.apply(operations)
+        self._cached = model
+        self.addresses = wanted.addresses
+        self.planned = wanted.peers
+        self.operation_counts.update(KINDS[type(operation)] for operation in operations)
+        return operations, added
 
-    def drop(self, keys: Iterable[bytes]) -> None:
-        """The next change removes these peers and adds them again. Only then do they start a handshake at once."""
-        self._dropped.update(keys)
-        self.needs_plan |= bool(self._dropped)
+    def reset_peers(self, keys: Iterable[bytes]) -> None:
+        """The next `apply` removes these peers and adds them again. Only then do they start a handshake at once."""
+        self._to_reset.update(keys)
+        if self._to_reset:
+            self.needs_plan = True
 
     def can_dial(self, key: bytes) -> bool:
         """Whether this peer has an endpoint. Otherwise the other end has to start each handshake."""
         return key in self.planned and self.planned[key].endpoint is not None
 
-    def is_unchanged(self, backend: Backend) -> bool:
-        """Read the interface. Returns whether it is still as planned."""
+    def is_unchanged(self) -> bool:
+        """Read the open interface. Returns whether it is still as planned."""
+        assert self.backend is not None, "the interface is open"
         try:
-            found = backend.read()
+            found = self.backend.read()
         except LocalError:
-            self._known = None
+            self._cached = None
             return False
-        unchanged = self._known is not None and found == self._known.state()
-        self._known = InterfaceModel(found)
+        unchanged = self._cached is not None and found == self._cached.state()
+        self._cached = InterfaceModel(found)
         return unchanged
 
     # Changes that other programs make to the host of a real interface.
@@ -142,38 +155,42 @@ class Interface:
         """Descriptors that can be read when another program has changed something."""
         return self._on_host.descriptors if self._on_host is not None else ()
 
-    def has_changed(self) -> bool:
+    def has_host_changed(self) -> bool:
         """Whether another program has changed something since the last call."""
         return self._on_host is not None and self._on_host.has_changed()
 
-    def is_in_place(self) -> bool:
+    def is_link_unchanged(self) -> bool:
         """Whether addresses, routes and rules are as planned. Peers are not checked, because reading thousands is
         slow."""
-        if self._on_host is None or self._known is None:
+        if self._on_host is None or self._cached is None:
             return True
-        known = self._known.without_peers()
+        link = self._cached.without_peers()
         try:
             found = self._on_host.read_link()
         except LocalError:
             return False
-        return known == replace(found, public_key=known.public_key, listen_port=known.listen_port, fwmark=known.fwmark)
+        return link == replace(found, public_key=link.public_key, listen_port=link.listen_port, fwmark=link.fwmark)
 
     def let_pass(self, need: Need, manage: bool) -> list[Problem]:
-        """Let packet filters pass what others need, if `manage` allows changes. Returns the problems with what they
-        still drop."""
+        """See `OnHost.let_pass`."""
         return self._on_host.let_pass(need, manage) if self._on_host is not None else []
 
-    def read_stats(self) -> Mapping[bytes, PeerStats] | None:
-        """Ask WireGuard for the handshakes of all peers. None if it cannot be asked. The next check of the interface
-        then finds the reason."""
+    # Peers and routes.
+
+    def read_stats(self) -> Mapping[bytes, PeerStats]:
+        """Like `try_read_stats`, but empty after a failure."""
+        return self.try_read_stats() or {}
+
+    def try_read_stats(self) -> Mapping[bytes, PeerStats] | None:
+        """Poll WireGuard for the counters of all peers. None after a failure, whose reason the next check finds."""
         try:
             return self.backend.handshakes() if self.backend is not None else None
         except LocalError:
             return None
 
     def without_peers(self) -> DeviceState | None:
-        """The known state without the peers, of which there may be thousands. None if the interface has to be read."""
-        return self._known.without_peers() if self._known is not None else None
+        """The cached state without the peers, of which there may be thousands. None if the interface has to be read."""
+        return self._cached.without_peers() if self._cached is not None else None
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> bool:
         """Limit the size of packets on these routes, in bytes. Returns whether that worked."""
@@ -187,8 +204,8 @@ class Interface:
     def send_keepalives(self, endpoints: Mapping[bytes, Endpoint | None], restart: bool = False) -> None:
         """Make WireGuard send a keepalive to these peers, and keep these endpoints. None leaves an endpoint as it is.
         `restart`: remove the peers first, so that a handshake starts at once."""
-        backend, known = self.backend, self.peers
-        peers = [replace(known[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in known]
+        backend, cached = self.backend, self.peers
+        peers = [replace(cached[key], endpoint=endpoint) for key, endpoint in endpoints.items() if key in cached]
         if backend is None or not peers:
             return
         self._keepalive_counts.update(peer.public_key for peer in peers)
@@ -198,7 +215,8 @@ class Interface:
             backend.apply(tuple(SetPeer(replace(peer, keepalive=BRIEF_KEEPALIVE)) for peer in peers))
             backend.apply(tuple(SetPeer(replace(peer, endpoint=None)) for peer in peers))
         except LocalError:
-            self._known, self.needs_plan = None, True
+            self._cached = None
+            self.needs_plan = True
 
     def take_keepalive_counts(self) -> Mapping[bytes, int]:
         """The number of keepalives that `send_keepalives` has sent to each peer since the last call."""

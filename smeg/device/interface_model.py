@@ -1,4 +1,4 @@
-"""A simulated WireGuard interface: it shows what operations would make of a real one.
+"""A WireGuard interface in memory: the cache of a real one, and the state of the `dry-run` backend.
 
 WireGuard gives a prefix to one peer only. If another peer is given it, WireGuard silently takes it from its holder.
 """
@@ -23,13 +23,6 @@ from smeg.model.device import (
     Table,
     WgPeer,
 )
-
-
-def simulate(now: DeviceState, operations: Iterable[Operation]) -> DeviceState:
-    """The state of the interface after `operations`."""
-    simulated = InterfaceModel(now)
-    simulated.apply(operations)
-    return simulated.state()
 
 
 class InterfaceModel:
@@ -88,28 +81,28 @@ class InterfaceModel:
                 case RemoveRoute(prefix, table):
                     self._routes[table].discard(prefix)
                 case RemovePeer(key):
-                    self._take_away(key)
+                    self._remove_peer(key)
                 case SetPeer(peer, adds):
                     before = self._peers.get(peer.public_key)
                     if adds and before is not None:
                         peer = replace(peer, allowed_ips=tuple({*before.allowed_ips, *peer.allowed_ips}))
-                    self._give(peer)
+                    self._set_peer(peer)
 
-    def _take_away(self, key: bytes) -> None:
+    def _remove_peer(self, key: bytes) -> None:
         gone = self._peers.pop(key, None)
         for prefix in gone.allowed_ips if gone else ():
             del self._owners[prefix]
 
-    def _give(self, peer: WgPeer) -> None:
+    def _set_peer(self, peer: WgPeer) -> None:
         peers, owners = self._peers, self._owners
         before = peers.get(peer.public_key)
         for prefix in before.allowed_ips if before else ():
             del owners[prefix]
         for prefix in peer.allowed_ips:
-            robbed = owners.get(prefix)
-            if robbed is not None:
-                left = tuple(other for other in peers[robbed].allowed_ips if other != prefix)
-                peers[robbed] = replace(peers[robbed], allowed_ips=left)
+            holder = owners.get(prefix)
+            if holder is not None:
+                left = tuple(other for other in peers[holder].allowed_ips if other != prefix)
+                peers[holder] = replace(peers[holder], allowed_ips=left)
             owners[prefix] = peer.public_key
         peer = with_sorted_prefixes(peer)
         if peer.endpoint is None and before is not None and before.endpoint is not None:
@@ -118,5 +111,4 @@ class InterfaceModel:
 
 
 def with_sorted_prefixes(peer: WgPeer) -> WgPeer:
-    """The peer with its prefixes sorted."""
     return replace(peer, allowed_ips=tuple(sorted(peer.allowed_ips)))

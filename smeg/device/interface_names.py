@@ -16,7 +16,7 @@ def interface_name(name: str, mesh: str, taken: Collection[str]) -> str:
     if len(name) <= room and PREFIX + name not in taken:
         return PREFIX + name
     for length in range(3, room):
-        found = f"{PREFIX}{name[: room - length - 1]}-{mesh[:length]}"
-        if found not in taken:
-            return found
+        shortened = f"{PREFIX}{name[: room - length - 1]}-{mesh[:length]}"
+        if shortened not in taken:
+            return shortened
     return f"{PREFIX}{mesh[:room]}"

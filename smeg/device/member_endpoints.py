@@ -1,9 +1,9 @@
 """Decides which endpoint WireGuard uses for each member, and which one is next when the member does not answer.
 
-A member may be at the endpoints in its record, and at others that were found for it. First comes the one where
-WireGuard worked last, then one at a host that gossip has reached. Where both ends have agreed on a direct tunnel, only
-the endpoints count that the agreement names. If the packets of a tunnel take the gossip connection, a local port stands
-for it.
+The candidates are the endpoints in the member's record, the one at which its short code was answered, and those that a
+relay has seen. First comes the one where WireGuard worked last, then one at a host that gossip has reached. For a
+direct path that both ends have agreed on, only the endpoints in the agreement count. A tunnel by TCP has a local port
+instead.
 
 A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
 caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen.
@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from math import inf
 from typing import Protocol
 
+from smeg import messages as m
 from smeg.device.desired_state import View
 from smeg.device.recursive_routes import outside
 from smeg.device.trials import Trial
@@ -25,17 +26,18 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
+from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats
 from smeg.model.members import Members
 
 MAX_REMEMBERED = 256
-"""endpoints where WireGuard has worked that are remembered."""
+"""The most endpoints that are remembered because WireGuard has worked there."""
 MAX_NAMED = 3
-"""members that a problem names."""
+"""The most members that a problem names."""
 
 
 class Resolver(Protocol):
-    """Finds literal addresses for endpoints. Names are resolved without making anybody wait."""
+    """Finds literal addresses for endpoints. Names are resolved in the background."""
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """The literal addresses of these endpoints that may lead to another host, the most promising first."""
@@ -49,19 +51,18 @@ class _Choice:
     published: tuple[Endpoint, ...]
     """The endpoints in the member's record when this one was chosen."""
     endpoint: Endpoint | None
-    tried: bool = False
-    """Whether the endpoint was found by trying."""
+    is_pinned: bool = False
+    """Whether a trial or an answer has led to this endpoint, and not just the order of the candidates."""
 
     @property
     def stays(self) -> bool:
-        """Whether this endpoint is used whatever changes in the underlay: it was found by trying, or it is the only one
-        and has a literal address."""
-        return self.tried or self.published == (self.endpoint,)
+        """Whether this endpoint is used whatever changes in the underlay: it is pinned, or it is the only one and has a
+        literal address."""
+        return self.is_pinned or self.published == (self.endpoint,)
 
     @property
-    def is_hidden(self) -> bool:
-        """Whether the member is reached at an endpoint that it does not publish."""
-        return self.tried and self.endpoint not in self.published
+    def is_unpublished(self) -> bool:
+        return self.is_pinned and self.endpoint not in self.published
 
 
 class MemberEndpoints:
@@ -76,8 +77,8 @@ class MemberEndpoints:
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
         self._inherited: dict[bytes, Endpoint] = {}
-        """The endpoints at which an interface that was taken over reached its peers, by WireGuard key."""
-        self._found: Mapping[bytes, Endpoint] = {}
+        """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
+        self._code_endpoints: Mapping[bytes, Endpoint] = {}
         """The endpoints at which short codes of members were answered, by CURVE key."""
         self._dialled: dict[NodeKey, Endpoint] = {}
         """The endpoint that is tried for each member with a tunnel by agreement."""
@@ -87,23 +88,22 @@ class MemberEndpoints:
         """Members whose packets take the gossip connection, each with the local endpoint to which WireGuard sends
         them."""
 
-    # News about the endpoints of members.
+    # New information about the endpoints of members.
 
-    def take_over(self, left: Mapping[bytes, Endpoint]) -> None:
+    def adopt(self, endpoints: Mapping[bytes, Endpoint]) -> None:
         """These peers answered at these endpoints before this daemon started. Keep the endpoints as long as they
         work."""
-        self._inherited = dict(left)
+        self._inherited = dict(endpoints)
 
-    def agreed(self, dialled: Container[NodeKey], also_at: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
-        """There are tunnels by agreement with the members `dialled`. Peers may also be at the endpoints `also_at`."""
+    def set_agreements(self, dialled: Container[NodeKey], extra: Mapping[NodeKey, tuple[Endpoint, ...]]) -> None:
+        """The arguments are `dialled` and `extra_endpoints` of `PathsChanged`."""
         self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
-        self._extra_endpoints = also_at
+        self._extra_endpoints = extra
 
-    def found_at(self, found: Mapping[bytes, Endpoint], members: Members) -> bool:
-        """Look for members where their short codes were answered: an endpoint by CURVE key. Returns whether any of
-        these endpoints has changed."""
-        moved = {curve for curve in (*found, *self._found) if found.get(curve) != self._found.get(curve)}
-        self._found = found
+    def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
+        """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
+        moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
+        self._code_endpoints = endpoints
         for key in map(members.holder, moved):
             if key is not None:
                 self._choices.pop(key, None)
@@ -111,7 +111,7 @@ class MemberEndpoints:
 
     def answers_at(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
-        self._choices[member.key] = _Choice(member.direct_endpoints, endpoint, tried=True)
+        self._choices[member.key] = _Choice(member.direct_endpoints, endpoint, is_pinned=True)
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Use this endpoint for the member from now on."""
@@ -128,9 +128,7 @@ class MemberEndpoints:
         before = self._worked
         for key in answered:
             endpoint = stats[key].endpoint
-            endpoints = (
-                self._resolver.candidates(self._published_and_found(members[key]), now) if key in members else ()
-            )
+            endpoints = self._resolver.candidates(self._published_and_code(members[key]), now) if key in members else ()
             if endpoint in endpoints and self._in_order(endpoints)[0] != endpoint:
                 self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
         return self._worked if self._worked != before else ()
@@ -147,15 +145,16 @@ class MemberEndpoints:
         if choice is None or choice.published != member.direct_endpoints:
             choice = self._choices[key] = self._choose(member, now)
         if key in view.dialled and key not in self._dialled:
-            found = self._resolver.candidates(outside(view.dialled[key], self._overlay), now)
-            self._dialled.update({key: found[0]} if found else {})
+            candidates = self.all_resolved(member, view, now)
+            if candidates:
+                self._dialled[key] = candidates[0]
         return self.by_tcp.get(key) or self._dialled.get(key) or choice.endpoint
 
     def _choose(self, member: Member, now: float) -> _Choice:
-        endpoints = outside(self._published_and_found(member), self._overlay)
-        left = self._inherited.pop(member.certified.wireguard, None)
-        if left is not None and endpoints:
-            return _Choice(member.direct_endpoints, left, tried=True)
+        endpoints = outside(self._published_and_code(member), self._overlay)
+        inherited = self._inherited.pop(member.certified.wireguard, None)
+        if inherited is not None and endpoints:
+            return _Choice(member.direct_endpoints, inherited, is_pinned=True)
         return _Choice(member.direct_endpoints, next(iter(self._candidates(endpoints, now)), None))
 
     def choose_again(self, peers: Container[bytes], view: View, now: float) -> bool:
@@ -170,30 +169,37 @@ class MemberEndpoints:
                 self._choices[key] = choice
         return any(key not in before or each.endpoint != before[key].endpoint for key, each in self._choices.items())
 
-    def known(self, member: Member, view: View) -> tuple[Endpoint, ...]:
-        """All endpoints at which a member may be. Names are not resolved."""
-        known = (*self._published_and_found(member), *self._extra_endpoints.get(member.key, ()))
-        return outside(view.dialled.get(member.key, known), self._overlay)
+    def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
+        """The resolved endpoints in a member's record."""
+        return self._resolver.candidates(outside(member.record.wireguard, self._overlay), now)
 
-    def keep_open(self, state: DeviceState, view: View) -> DeviceState:
+    def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
+        return self._resolver.candidates(self._all(member, view), now)
+
+    def _all(self, member: Member, view: View) -> tuple[Endpoint, ...]:
+        """All endpoints at which a member may be. Names are not resolved."""
+        usual = (*self._published_and_code(member), *self._extra_endpoints.get(member.key, ()))
+        return outside(view.dialled.get(member.key, usual), self._overlay)
+
+    def with_keepalives(self, state: DeviceState, view: View) -> DeviceState:
         """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
         may be a NAT in front of these members."""
-        hidden = [view.members.get(key) for key, choice in self._choices.items() if choice.is_hidden]
-        keys = {member.certified.wireguard for member in hidden if member is not None} & state.peers.keys()
+        unpublished = [view.members.get(key) for key, choice in self._choices.items() if choice.is_unpublished]
+        keys = {member.certified.wireguard for member in unpublished if member is not None} & state.peers.keys()
         kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys}
-        return replace(state, peers={**state.peers, **kept_open}) if keys else state
+        return replace(state, peers={**state.peers, **kept_open})
 
     def try_next(
         self, trials: Mapping[bytes, Trial], relayed: Mapping[NodeKey, NodeKey], view: View, now: float
     ) -> list[bytes]:
-        """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers that have
-        to be removed and added again for that."""
-        members = _by_wireguard(view)
+        """Choose the next endpoint for each of these peers. `relayed`: member → its relay. Returns the peers whose
+        tunnels have to be restarted."""
+        members = _by_wireguard(view) if trials else {}
         restarted = []
         for key, trial in trials.items():
             member = members.get(key)
             if member is None:
-                trial.at = inf
+                trial.next_attempt_at = inf
             elif member.key in relayed:
                 # Only another handshake can help. If the relay itself is silent, another endpoint is tried for it.
                 trial.retry(now)
@@ -203,11 +209,13 @@ class MemberEndpoints:
         return restarted
 
     def _try_next(self, member: Member, trial: Trial, view: View, now: float) -> bool:
-        """Choose the next endpoint for a member without a relay. Returns False if all have been tried recently."""
-        endpoints, by_tcp, latest = self.known(member, view), self.by_tcp.get(member.key), self._of(member, view, now)
-        found = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
+        """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
+        endpoints = self._all(member, view)
+        by_tcp = self.by_tcp.get(member.key)
+        latest = self._of(member, view, now)
+        candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
-        endpoint = trial.choose(sorted(found, key=lambda each: each != latest), now)
+        endpoint = trial.choose(sorted(candidates, key=lambda each: each != latest), now)
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)
             return False
@@ -215,14 +223,10 @@ class MemberEndpoints:
             self.use(member, endpoint, view)
         return True
 
-    def _published_and_found(self, member: Member) -> tuple[Endpoint, ...]:
+    def _published_and_code(self, member: Member) -> tuple[Endpoint, ...]:
         """The endpoints at which the member's WireGuard may be: those in its record, and where its short code was
         answered."""
-        return (
-            tunnel_endpoints(self._found.get(member.certified.curve), member.direct_endpoints)
-            if self._found
-            else member.direct_endpoints
-        )
+        return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
 
     def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
         return self._in_order(self._resolver.candidates(endpoints, now), self.gossip_hosts)
@@ -234,13 +238,28 @@ class MemberEndpoints:
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._worked)}
         return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
 
+    # Reports.
+
+    def silences(
+        self, trials: Mapping[bytes, Trial], relayed: Container[NodeKey], view: View
+    ) -> dict[NodeKey, m.Silence]:
+        """These trials by member, as other actors get them. Members behind relays are left out, and so are the local
+        ports of tunnels by TCP: both say nothing about the direct path."""
+        silences = {}
+        for key, member in view.members.table.items() if trials else ():
+            trial = trials.get(member.certified.wireguard)
+            if trial is not None and key not in relayed:
+                tried = tuple(at for at in trial.tried if at.host != LOCALHOST or at in member.direct_endpoints)
+                silences[key] = m.Silence(trial.since, tried)
+        return silences
+
     def problems(self, view: View) -> list[Problem]:
         """Reports members that publish an endpoint inside the mesh."""
         members = [member for key, member in view.members.table.items() if key in self._choices]
         names = sorted(
             each.record.name
             for each in members
-            if outside(each.direct_endpoints, self._overlay) is not each.direct_endpoints
+            if outside(each.direct_endpoints, self._overlay) != each.direct_endpoints
         )
         if not names:
             return []

@@ -33,38 +33,40 @@ from smeg.model.device import (
 )
 
 
-def difference(now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
-    """The operations that turn `now` into `wanted`: see `plan`."""
-    return plan(InterfaceModel(now), wanted, learned)
+def difference(
+    present: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
+) -> tuple[Operation, ...]:
+    """The operations that turn `present` into `wanted`: see `plan`."""
+    return plan(InterfaceModel(present), wanted, configured)
 
 
-def plan(now: InterfaceModel, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
-    """The operations that turn `now` into `wanted`, in the order to apply them. Empty if the two are equal.
+def plan(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes, Endpoint]) -> tuple[Operation, ...]:
+    """The operations that turn `present` into `wanted`, in the order to apply them. Empty if the two are equal.
 
-    `learned` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
+    `configured` maps a public key to the endpoint that was last configured for it. If the wanted endpoint is still that
     one but the interface has another, WireGuard learned the other by roaming, and it stays. After applying the
-    operations, the caller keeps the endpoints of all wanted peers as the new `learned`.
+    operations, the caller keeps the endpoints of all wanted peers as the new `configured`.
 
     A wanted listen port of 0 accepts any port. The interface is only ever set up, never down. If the public key
     differs, there is a `SetInterface`, with which a backend sets its own key again.
 
     Raises `LocalError` with code `plan-conflict` if `wanted` gives one prefix to two peers.
     """
-    held = now.without_peers()
+    link = present.without_peers()
     operations: list[Operation] = []
-    if _interface_differs(held, wanted):
+    if _interface_differs(link, wanted):
         operations.append(SetInterface(wanted.listen_port, wanted.mtu, wanted.behind))
-    routes = [(table, set(held.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
+    routes = [(table, set(link.routes_in(table)), set(wanted.routes_in(table))) for table in Table]
     added = [AddRoute(prefix, table) for table, before, after in routes for prefix in sorted(after - before)]
     removed = [RemoveRoute(prefix, table) for table, before, after in routes for prefix in sorted(before - after)]
-    # Until an old route is gone, packets take it, and not that of another interface. But a route that is replaced here
-    # stays until the new one is there.
+    # Old routes go first, because they keep packets from the route of another interface. But if this plan has new
+    # routes, the old ones go last.
     operations += removed if not added else []
-    operations += [RemovePeer(key) for key in sorted(now.peers.keys() - wanted.peers.keys())]
-    operations += _set_peers(now, wanted, learned)
-    # An address is known to the kernel without its prefix length: the old one must go before the new one can come.
-    operations += [RemoveAddress(address) for address in sorted(set(held.addresses) - set(wanted.addresses))]
-    operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(held.addresses))]
+    operations += [RemovePeer(key) for key in sorted(present.peers.keys() - wanted.peers.keys())]
+    operations += _set_peers(present, wanted, configured)
+    # The kernel identifies an address without its prefix length, so the old one has to be removed first.
+    operations += [RemoveAddress(address) for address in sorted(set(link.addresses) - set(wanted.addresses))]
+    operations += [AddAddress(address) for address in sorted(set(wanted.addresses) - set(link.addresses))]
     operations += [*added, *removed] if added else []
     return tuple(operations)
 
@@ -79,57 +81,58 @@ def batches(operations: tuple[Operation, ...]) -> Iterator[tuple[Operation, ...]
             yield from ((operation,) for operation in run)
 
 
-def _check_owners(now: InterfaceModel, wanted: DeviceState, goals: Mapping[bytes, SetPeer]) -> None:
+def _check_owners(present: InterfaceModel, wanted: DeviceState, changes: Mapping[bytes, SetPeer]) -> None:
     """Raises if two peers are to have one prefix. A peer that does not change keeps its prefixes, so at least one of
-    the two is in `goals`."""
+    the two is in `changes`."""
     owners: dict[IPv6Network, bytes] = {}
-    for key in goals:
+    for key in changes:
         for prefix in wanted.peers[key].allowed_ips:
-            holder = now.owner(prefix)
-            stays = holder is not None and holder in wanted.peers and holder not in goals
+            holder = present.owner(prefix)
+            stays = holder is not None and holder in wanted.peers and holder not in changes
             if owners.setdefault(prefix, key) != key or stays:
                 raise LocalError("plan-conflict", f"{prefix} is planned for two WireGuard peers at once")
 
 
-def _interface_differs(now: DeviceState, wanted: DeviceState) -> bool:
+def _interface_differs(present: DeviceState, wanted: DeviceState) -> bool:
     return (
-        now.public_key != wanted.public_key
-        or wanted.listen_port not in (0, now.listen_port)
-        or now.mtu != wanted.mtu
-        or now.fwmark != wanted.fwmark
-        or now.behind != wanted.behind
-        or now.has_policy_rules != wanted.has_policy_rules
-        or (wanted.up and not now.up)
+        present.public_key != wanted.public_key
+        or wanted.listen_port not in (0, present.listen_port)
+        or present.mtu != wanted.mtu
+        or present.fwmark != wanted.fwmark
+        or present.behind != wanted.behind
+        or present.has_policy_rules != wanted.has_policy_rules
+        or (wanted.up and not present.up)
     )
 
 
-def _set_peers(now: InterfaceModel, wanted: DeviceState, learned: Mapping[bytes, Endpoint]) -> list[SetPeer]:
+def _set_peers(present: InterfaceModel, wanted: DeviceState, configured: Mapping[bytes, Endpoint]) -> list[SetPeer]:
     """The operations that add and change peers."""
-    goals: dict[bytes, SetPeer] = {}
+    changes: dict[bytes, SetPeer] = {}
     for key in sorted(wanted.peers):
-        goal = _goal(now.peers.get(key), wanted.peers[key], learned.get(key))
-        if goal is not None:
-            goals[key] = goal
-    _check_owners(now, wanted, goals)
-    holders = ((key, now.owner(prefix)) for key, goal in goals.items() for prefix in goal.peer.allowed_ips)
-    losing = {holder for key, holder in holders if holder in goals and holder != key}
+        change = _peer_change(present.peers.get(key), wanted.peers[key], configured.get(key))
+        if change is not None:
+            changes[key] = change
+    _check_owners(present, wanted, changes)
+    holders = ((key, present.owner(prefix)) for key, change in changes.items() for prefix in change.peer.allowed_ips)
+    losing = {holder for key, holder in holders if holder in changes and holder != key}
     first: dict[bytes, SetPeer] = {}
-    for key in (key for key in goals if key in losing):
+    for key in (key for key in changes if key in losing):
         # This peer first gives up the prefixes that others get. It may have to wait for new ones itself.
-        peer = goals[key].peer
-        kept = tuple(prefix for prefix in peer.allowed_ips if now.owner(prefix) == key)
-        first[key] = goals[key] if kept == peer.allowed_ips else SetPeer(replace(peer, allowed_ips=kept, endpoint=None))
-    return [*first.values(), *(goal for key, goal in goals.items() if first.get(key) is not goal)]
+        peer = changes[key].peer
+        kept = tuple(prefix for prefix in peer.allowed_ips if present.owner(prefix) == key)
+        reduced = SetPeer(replace(peer, allowed_ips=kept, endpoint=None))
+        first[key] = changes[key] if kept == peer.allowed_ips else reduced
+    return [*first.values(), *(change for key, change in changes.items() if first.get(key) is not change)]
 
 
-def _goal(now: WgPeer | None, wanted: WgPeer, last: Endpoint | None) -> SetPeer | None:
-    """The `SetPeer` that turns `now` into `wanted`. None if they are equal, not counting an endpoint learned by
+def _peer_change(present: WgPeer | None, wanted: WgPeer, last: Endpoint | None) -> SetPeer | None:
+    """The `SetPeer` that turns `present` into `wanted`. None if they are equal, not counting an endpoint learned by
     roaming."""
-    if now is None:
+    if present is None:
         return SetPeer(with_sorted_prefixes(wanted))
-    roamed = wanted.endpoint == last and now.endpoint is not None
-    endpoint = None if roamed or wanted.endpoint == now.endpoint else wanted.endpoint
-    same = now.allowed_ips == wanted.allowed_ips or set(now.allowed_ips) == set(wanted.allowed_ips)
-    if same and (now.keepalive, now.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:
+    roamed = wanted.endpoint == last and present.endpoint is not None
+    endpoint = None if roamed or wanted.endpoint == present.endpoint else wanted.endpoint
+    same = present.allowed_ips == wanted.allowed_ips or set(present.allowed_ips) == set(wanted.allowed_ips)
+    if same and (present.keepalive, present.preshared) == (wanted.keepalive, wanted.preshared) and endpoint is None:
         return None
     return SetPeer(replace(with_sorted_prefixes(wanted), endpoint=endpoint))

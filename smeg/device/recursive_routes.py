@@ -20,13 +20,13 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Route
 from smeg.model.device import Table
 
-REMEMBERED = 1 << 14
-"""IPv6 addresses whose number is cached. That is enough for most endpoints of a mesh whose underlay has IPv6."""
+CACHED = 1 << 14
+"""The most addresses whose number is cached, because each plan needs those of all members."""
 
 
 def table_for(route: Route, endpoints: Sequence[int]) -> Table:
     """The table for a route. `endpoints`: the `ipv6_numbers` of all endpoints to which packets may be sent."""
-    return Table.MAIN if route.overlay and not _holds(route.prefix, endpoints) else Table.UNMARKED
+    return Table.MAIN if route.overlay and not _contains_any(route.prefix, endpoints) else Table.UNMARKED
 
 
 def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
@@ -34,31 +34,19 @@ def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
     return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
 
 
-def outside(endpoints: tuple[Endpoint, ...], prefix: IPv6Network) -> tuple[Endpoint, ...]:
+def outside(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
     """The endpoints that are not inside the mesh itself. A member cannot be reached at an endpoint inside it."""
-    low, high = _bounds(prefix)
-    kept = tuple(each for each in endpoints if (at := _number(each.host)) is None or not low <= at <= high)
-    return endpoints if len(kept) == len(endpoints) else kept
+    return tuple(each for each in endpoints if (at := _number(each.host)) is None or not _contains_any(overlay, [at]))
 
 
-def _holds(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
-    low, high = _bounds(prefix)
-    at = bisect_left(numbers, low)
-    return at < len(numbers) and numbers[at] <= high
+def _contains_any(prefix: IPv6Network, numbers: Sequence[int]) -> bool:
+    first = bisect_left(numbers, int(prefix.network_address))
+    return first < len(numbers) and numbers[first] <= int(prefix.broadcast_address)
 
 
-@lru_cache(maxsize=64)
-def _bounds(prefix: IPv6Network) -> tuple[int, int]:
-    return int(prefix.network_address), int(prefix.broadcast_address)
-
-
+@lru_cache(maxsize=CACHED)
 def _number(host: str) -> int | None:
     """A literal IPv6 address as a number. None for anything else."""
-    return _read(host) if ":" in host else None
-
-
-@lru_cache(maxsize=REMEMBERED)
-def _read(host: str) -> int | None:
     try:
         return int(IPv6Address(host.partition("%")[0]))
     except ValueError:

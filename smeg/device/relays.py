@@ -1,8 +1,18 @@
-"""Works out through which peer a client is reached: its relay, or the spare one.
+"""Derives the relay and the spare relay of each client, and chooses the relay that a client's own record names.
 
-Every node computes the same from the members and who is alive: peers, other clients and the client itself. So when a
-relay dies, all nodes move its clients at once, and nobody has to be told. The client's record only keeps it where it
-is: the peer that it names first is its relay for as long as that peer lives.
+Every node derives the same relays from the members and from who is alive. The peer that a client's record names first
+is its relay for as long as that peer lives. Otherwise the relay is the client's best living peer (`Rings.favourites`).
+
+When a relay dies, nobody has to be asked:
+
+1. `smeg/liveness` declares it dead, and every node gets `LivenessChanged` with the relay in `pruned`.
+2. On every node, `relays_of` now returns the former spare, with which the client already has an open tunnel.
+3. `derived_paths.py` gives the tunnels from and to the client the endpoint of the new relay, and the Device actor
+   applies that like any other change of the interface.
+4. The new relay does not know the sessions of these tunnels, so `smeg/tunnels/handshakes.py` restarts them
+   (`change_relays`).
+5. On the client, `RelayChoice` names the new relay in the next record. So the client stays there if the old relay
+   returns, until that has been alive for a minute.
 """
 
 from __future__ import annotations
@@ -20,10 +30,12 @@ from smeg.wire import END_TO_END_SINCE
 
 RETURN_AFTER = 60.0
 """Seconds for which a better peer has to be alive before a client leaves a relay that works."""
-TRY_EACH, TRY_AGAIN = 5.0, 600.0
-"""Seconds that a relay has to answer before another is tried, and seconds before all are tried again."""
-MOST_TRIED = 8
-"""relays that are tried in a row."""
+RELAY_TIMEOUT = 5.0
+"""Seconds that a relay has to answer before another is tried."""
+MAX_TRIED = 8
+"""The most relays that are tried in one search."""
+SEARCH_PAUSE = 600.0
+"""Seconds between two searches."""
 
 __getattr__ = departed(__name__)
 
@@ -53,10 +65,10 @@ def relays_of(
     unable: AbstractSet[NodeKey] | None = None,
     avoided: AbstractSet[NodeKey] | None = None,
 ) -> ClientRelays | None:
-    """The tunnels of a client. None while no peer is alive.
+    """The relays of a client. None while no peer is alive.
 
     `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients that name them.
-    If both are missing, all living peers relay."""
+    Without these two arguments, all living peers relay, as older versions assume."""
     unable = pruned if unable is None else unable
     rings = members.rings
     favourites = rings.favourites(client.key, unable if avoided is None else avoided)
@@ -64,7 +76,8 @@ def relays_of(
         return None
     via = client.record.via
     named = [key for key in via if key not in pruned and rings.is_peer(key)]
-    relay = named[0] if named and named[0] == via[0] and named[0] not in unable else favourites[0]
+    keeps_named_relay = bool(via) and via[0] in named and via[0] not in unable
+    relay = via[0] if keeps_named_relay else favourites[0]
     spare = next((key for key in favourites if key != relay), None)
     return ClientRelays(relay, spare, frozenset(named) - {relay})
 
@@ -88,12 +101,12 @@ class Relays:
         return any(key not in without for key in self._members.rings.peers)
 
     def of(self, client: Member) -> ClientRelays | None:
-        """The tunnels of a client. None while no peer is alive."""
+        """The relays of a client. None while no peer is alive."""
         return relays_of(client, self._members, self._pruned, self._unable, self.avoided)
 
     def is_decrypted(self, key: NodeKey) -> bool:
-        """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay can
-        do nothing else."""
+        """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
+        cannot pass on encrypted packets."""
         decrypting, member = self._members.decrypting_relays, self._members.get(key)
         if not decrypting or member is None:
             return False
@@ -138,7 +151,7 @@ class RelayChoice:
         silent: frozenset[NodeKey] = frozenset(),
         unfit: frozenset[NodeKey] = frozenset(),
     ) -> None:
-        """Choose by what is known now. If no peer is alive, the relay stays the same.
+        """Update `relay`. If no peer is alive, the relay stays the same.
 
         `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the spare relay.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
@@ -177,14 +190,14 @@ class RelayChoice:
         """No tunnel answers: try some other peers, each for a while."""
         assert self.relay is not None
         if self._tries_at is None:
-            self._tries_at = now + TRY_EACH
+            self._tries_at = now + RELAY_TIMEOUT
         elif now >= self._tries_at:
             self._tried |= silent | {self.relay}
             untried = members.rings.favourites(self._own, pruned | self._tried)
-            if untried and len(self._tried) < MOST_TRIED:
-                self.relay, self._tries_at = untried[0], now + TRY_EACH
+            if untried and len(self._tried) < MAX_TRIED:
+                self.relay, self._tries_at = untried[0], now + RELAY_TIMEOUT
             else:
-                self._tried, self._tries_at = frozenset(), now + TRY_AGAIN
+                self._tried, self._tries_at = frozenset(), now + SEARCH_PAUSE
 
     def is_alive(self, members: Members, pruned: AbstractSet[NodeKey]) -> bool:
         """Whether the relay is a peer and is alive."""

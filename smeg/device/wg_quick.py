@@ -1,4 +1,4 @@
-"""Writes an interface as a file for wg-quick(8), from the answer to `plan`. Pure.
+"""Writes an interface as a file for wg-quick(8), from the answer to `plan`.
 
 A name that a member chose is written only into comments, and cannot end their line.
 """
@@ -39,27 +39,29 @@ def wg_quick(plan: Mapping[str, Any], private_key: str | None) -> str:
 def static_client(
     added: Mapping[str, Any], plan: Mapping[str, Any], private_key: str, dns: Iterable[str] = (), zone: str = "smeg"
 ) -> str:
-    """The file for a device without a daemon, for `wg-quick` and the WireGuard apps of phones. `added` is the answer to
-    `add-static`, and `plan` the interface of the device's peer. With a DNS server, the device also finds short names.
-    `zone` is the one of all meshes."""
+    """The file for a static client, for `wg-quick` and the WireGuard apps of phones. `added` is the answer to
+    `add-static`, and `plan` the interface of its peer. With a DNS server, the client also resolves short names.
+    `zone` is the DNS zone of all meshes."""
     mesh, endpoint = plan.get("mesh") or {}, _endpoint(added.get("endpoints"))
     servers = list(dns)
-    domains = [f"{mesh.get('name')}.{zone}"] if servers else []
-    ipv4 = [plan["ipv4"]] if plan.get("ipv4") else []
-    addresses = [f"{_line(added.get('address'))}/128", *(f"{_line(added.get('ipv4'))}/32" for _ in ipv4)]
-    beyond = [route for route in plan.get("routes") or [] if route != added.get("prefix")]
-    reached = [added.get("prefix"), *ipv4, *beyond]
+    resolvers = ", ".join(map(_line, (*servers, f"{mesh.get('name')}.{zone}")))
+    addresses = [f"{_line(added.get('address'))}/128"]
+    allowed = [added.get("prefix")]
+    if plan.get("ipv4"):
+        addresses.append(f"{_line(added.get('ipv4'))}/32")
+        allowed.append(plan["ipv4"])
+    allowed += [route for route in plan.get("routes") or [] if route != added.get("prefix")]
     lines = [
         f"# {_line(added.get('name'))} in {_line(mesh.get('name'))}, through one peer",
         "[Interface]",
         f"PrivateKey = {private_key}",
         f"Address = {', '.join(addresses)}",
-        *(f"DNS = {', '.join(map(_line, (*servers, *domains)))}" for _ in domains),
+        *([f"DNS = {resolvers}"] if servers else []),
         f"MTU = {_line(plan.get('mtu'))}",
         "",
         "[Peer]",
         f"PublicKey = {_line(plan.get('public_key'))}",
-        f"AllowedIPs = {', '.join(map(_line, reached))}",
+        f"AllowedIPs = {', '.join(map(_line, allowed))}",
         f"Endpoint = {_line(endpoint)}",
         f"PersistentKeepalive = {KEEPALIVE}",
     ]
@@ -73,4 +75,4 @@ def _endpoint(endpoints: Any) -> str:
 
 def _line(value: Any) -> str:
     text = str(value)
-    return text if text.isprintable() else "".join(message if message.isprintable() else "?" for message in text)
+    return "".join(each if each.isprintable() else "?" for each in text)

@@ -13,7 +13,7 @@ from smeg.model.static_clients import StaticClient
 
 @dataclass(frozen=True, slots=True)
 class StaticClientsServed:
-    """The devices without a daemon that this node vouches for."""
+    """The static clients, such as phones, that have their tunnel with this node."""
 
     mesh: str
     version: int
@@ -89,7 +89,7 @@ class EndpointsWorked:
 
 @dataclass(frozen=True, slots=True)
 class PeerStatsNeeded:
-    """Another actor needs to know now from which endpoint a member's packets come. So the tunnels are read at once."""
+    """Another actor needs to know now from which endpoint a member's packets come. So WireGuard is polled at once."""
 
     mesh: str
 

@@ -25,7 +25,7 @@ class Silence:
 
 @dataclass(frozen=True, slots=True)
 class TunnelsSeen:
-    """The members to which this node has a tunnel that does not answer."""
+    """The result of polling the tunnels: which ones do not answer, and which direct paths do."""
 
     mesh: str
     version: int
@@ -42,7 +42,7 @@ class TunnelsSeen:
 
 @dataclass(frozen=True, slots=True)
 class TunnelsUsed:
-    """The members with which this host exchanges packets in a mesh at this moment. Only a few tunnels are looked at."""
+    """The members with which this host exchanges packets in a mesh at this moment. It is a sample."""
 
     mesh: str
     version: int
@@ -77,9 +77,9 @@ class PathsChanged:
     mesh: str
     version: int
     hops: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """Member → the neighbour that gets the packets to it."""
+    """Member → the neighbour that gets the packets to it. For a direct path that is the member itself."""
     dialled: Mapping[NodeKey, tuple[Endpoint, ...]] = field(default_factory=dict)
-    """Members to which a tunnel is made although the derived paths need none, and the endpoints where they may be."""
+    """Members with which a direct path is being tried or used, and the endpoints where they may be."""
     relays: bool = False
     """Whether other members send packets to each other through this node."""
     unfit: frozenset[NodeKey] = frozenset()
@@ -109,9 +109,9 @@ class TcpTunnels:
     mesh: str
     version: int
     begun: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The members to which this node's WireGuard sends in this way."""
+    """The members for which this node has chosen TCP."""
     served: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The members that have begun it themselves."""
+    """The members that have chosen TCP themselves."""
 
     def all(self) -> dict[NodeKey, int]:
         return {**self.served, **self.begun}

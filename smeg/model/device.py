@@ -91,9 +91,10 @@ class DeviceState:
 
 INITIATION_BYTES = 148
 """The size of a handshake initiation."""
-ATTEMPTS = tuple(number * INITIATION_BYTES for number in range(4))
-"""The size of zero to three initiations. Data packets have multiples of 16 bytes, so they never add up to one of
-these."""
+_INITIATIONS_ONLY = tuple(number * INITIATION_BYTES for number in range(4))
+"""The bytes of zero to three initiations. Data packets have multiples of 16 bytes, so they never add up to these."""
+SESSION_LIFETIME = 180.0
+"""Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +112,11 @@ class PeerStats:
     def has_answered(self, received: int) -> bool:
         """Whether the peer has sent more than handshake initiations since the counter was at `received`. A peer that
         sends only initiations does not get the answers."""
-        return self.received - received not in ATTEMPTS
+        return self.received - received not in _INITIATIONS_ONLY
+
+
+def has_session(tunnel: PeerStats | None) -> bool:
+    return tunnel is not None and tunnel.age is not None and tunnel.age < SESSION_LIFETIME
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +124,7 @@ class Quality:
     """The quality of the path to a member, measured with echo requests."""
 
     round_trip: float
-    """seconds there and back: the median of the last echo requests."""
+    """seconds: the median of the last echo requests."""
     lost: float
     """The share of the last echo requests that were not answered."""
     size: int
@@ -188,7 +193,7 @@ KINDS: Mapping[type[Operation], str] = {
 
 @dataclass(frozen=True, slots=True)
 class InterfaceSpec:
-    """Everything that a backend needs to make an interface, or to take over the one that a dead daemon left."""
+    """Everything that a backend needs to make an interface, or to adopt the one that a dead daemon left."""
 
     name: str
     private_key: Secret = field(repr=False)
@@ -221,7 +226,7 @@ class OnHost(Protocol):
 
 
 class Backend(Protocol):
-    """One way to make WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
+    """One implementation of WireGuard interfaces. Every method raises `LocalError` with code, message and hint.
 
     A backend has one interface. It belongs to one actor, and only one thread uses it.
     """
@@ -230,7 +235,7 @@ class Backend(Protocol):
     """`kernel`, `userspace` or `dry-run`."""
 
     def open(self, spec: InterfaceSpec) -> None:
-        """Make the interface with its key, port and MTU, or take over an existing one of this name that is ours.
+        """Make the interface with its key, port and MTU, or adopt an existing one of this name that is ours.
 
         Codes: `no-permission`, `no-backend`, `port-in-use`, `interface-taken` (one of this name exists and is not a
         WireGuard interface of ours).
@@ -244,7 +249,7 @@ class Backend(Protocol):
         shows which ones took effect."""
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        """By public key."""
+        """The last handshake, the endpoint and the counters of each peer, by public key."""
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Limit the size of packets on these routes, in bytes. On all other routes the MTU is the limit."""

@@ -24,9 +24,9 @@ class RoundTrip:
         return self.smoothed + 2 * self.variation
 
     def time_for(self, exchanges: int) -> float:
-        """seconds for so many questions and answers, one after the other, if one packet has to be sent again."""
-        again = max(LEAST_TIMEOUT, self.smoothed + 4 * self.variation)
-        return exchanges * self.smoothed + again
+        """seconds for so many round trips, one after the other, if one packet has to be sent again."""
+        retransmission = max(LEAST_TIMEOUT, self.smoothed + 4 * self.variation)
+        return exchanges * self.smoothed + retransmission
 
 
 UNKNOWN = RoundTrip()

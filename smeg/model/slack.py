@@ -1,8 +1,16 @@
-"""Slack is the time by which the limits for a member on a slow line grow: about its round-trip time.
+"""Why a slow line is not taken for dead: timeouts for a member grow by its *slack*, about its round-trip time.
 
-`actors/gossip.py` measures the lines, and `smeg/liveness/line_times.py` reports the slow ones (`LinesMeasured`). With
-slack, `smeg/liveness/probes.py` waits longer before it suspects a member, and `smeg/device/trials.py` before it
-restarts a tunnel.
+The kernel measures the round-trip time of every gossip connection (`round_trip.py`). The Gossip actor reports those of
+0.25 s or more as `LinesMeasured`. Each receiver puts them into a `Slack`, and adds `Slack.of` to its timeouts:
+
+| Timeout | Grows by | File |
+|---|---|---|
+| until a member is suspected | twice the slack, up to 12 s in all | `smeg/liveness/probes.py` |
+| until a tunnel is restarted, or counts as silent | the slack; twice that at the higher key | `smeg/device/trials.py` |
+| until the higher key starts a handshake | the slack | `smeg/tunnels/handshakes.py` |
+| until UDP counts as blocked | the least slack | `smeg/tunnels/udp_tests.py` |
+| for the agreement on a relay | the slacks of the relay and the other end | `smeg/paths/detours.py` |
+| for the agreement on TCP | the least slack | `smeg/paths/tcp_fallback.py` |
 """
 
 from __future__ import annotations
@@ -23,8 +31,10 @@ class Slack(Generic[Key]):
         self._least = UNKNOWN
 
     def learn(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
-        """`slow` has the round-trip times on slow lines, by key. `least` is the least one on all other lines."""
-        self._slow, self._least = slow, least
+        """`slow` has the round-trip times on slow lines, by key. `least` counts for all other members. It is zero
+        unless every measured line is slow, which means that this node's own line is."""
+        self._slow = slow
+        self._least = least
 
     def of(self, key: Key) -> float:
         """seconds of additional time for the member with this key."""

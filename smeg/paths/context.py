@@ -43,8 +43,8 @@ class PathContext:
         """Peers whose tunnel does not answer → the peer that relays to them."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         """The endpoints at which this node's own WireGuard may be reached on its networks."""
-        self.relayed: AbstractSet[NodeKey] = frozenset()
-        """Members that are reached through another one by agreement."""
+        self.agreed: AbstractSet[NodeKey] = frozenset()
+        """Members with which a relay or a direct path was agreed on."""
         self.tcp: m.TcpTunnels = m.TcpTunnels(mesh, 0)
         """The members whose packets take the gossip connection."""
         self.udp_restored: frozenset[NodeKey] = frozenset()
@@ -61,13 +61,13 @@ class PathContext:
             case m.LinesMeasured():
                 self.slack.learn(message.members, message.least)
             case m.LivenessChanged():
-                self.pruned, self._down, self.offline = message.pruned, message.down, message.offline
+                self.pruned = message.pruned
+                self.offline = message.offline
+                self._down = message.down
             case m.TunnelsSeen():
-                self.silent, self.direct_works, self.udp_restored = (
-                    message.silent,
-                    message.direct_works,
-                    message.udp_restored,
-                )
+                self.silent = message.silent
+                self.direct_works = message.direct_works
+                self.udp_restored = message.udp_restored
                 self.own_endpoints = message.own_endpoints or self.own_endpoints
                 self.udp_blocked = message.udp_blocked
             case m.PeerStatsRead():
@@ -77,20 +77,24 @@ class PathContext:
             case m.TcpTunnels():
                 self.tcp = message
 
-    def is_peer(self, key: NodeKey) -> bool:
+    def is_live_peer(self, key: NodeKey) -> bool:
         """Whether this member is another peer and is alive."""
         return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
 
     def reaches(self, key: NodeKey) -> bool:
         """Whether this member is a live peer, and the tunnel between it and this node answers."""
-        return self.is_peer(key) and (self.serves_by_tcp(key) or not self.is_unreachable(key))
+        return self.is_live_peer(key) and (self.serves_by_tcp(key) or not self.is_unreachable(key))
 
     def serves_by_tcp(self, key: NodeKey) -> bool:
         """Whether a member has begun to send by TCP, and WireGuard here sends to it the same way. The socket for it
         stays open for longer than that, so the socket alone does not show it."""
-        port, member = self.tcp.served.get(key), self.members.get(key)
-        seen = self.stats.get(member.certified.wireguard) if port is not None and member is not None else None
-        return seen is not None and seen.endpoint == Endpoint(LOCALHOST, port or 0)
+        return key in self.tcp.served and self.endpoint_of(key) == Endpoint(LOCALHOST, self.tcp.served[key])
+
+    def endpoint_of(self, key: NodeKey) -> Endpoint | None:
+        """The endpoint that WireGuard had for a member at the last poll."""
+        member = self.members.get(key)
+        tunnel = self.stats.get(member.certified.wireguard) if member is not None else None
+        return tunnel.endpoint if tunnel is not None else None
 
     def is_unreachable(self, key: NodeKey) -> bool:
         """Whether the tunnel with a peer does not answer, or would not if it were used."""
@@ -98,11 +102,9 @@ class PathContext:
 
     def unreachable_peers(self) -> AbstractSet[NodeKey]:
         """All peers for which `is_unreachable` is true."""
-        return (
-            {key for key in self.members.rings.peers if self.is_unreachable(key)}
-            if self.udp_blocked
-            else self.silent.keys()
-        )
+        if not self.udp_blocked:
+            return self.silent.keys()
+        return {key for key in self.members.rings.peers if self.is_unreachable(key)}
 
     def client_relays(self, key: NodeKey) -> ClientRelays | None:
         """The relays that every node derives for a client. None for a peer, and while no peer is alive."""
@@ -136,20 +138,21 @@ class PathContext:
         - A peer gives a message for another peer to that peer, or to the relay between the two.
         - A peer gives a message for a client to all peers to which the client may be connected.
         """
-        own_relays, their_relays, key = self.client_relays(self.own), self.client_relays(message.to), message.to
+        key = message.to
+        own_relays, their_relays = self.client_relays(self.own), self.client_relays(key)
         if own_relays is not None or self.has_no_relay:
-            # A member in the same network hears it at once, and even while no relay answers.
-            return [
-                *([own_relays.relay] if own_relays is not None else ()),
-                *([key] if self.is_on_same_lan(key) else ()),
-            ]
+            hops = [own_relays.relay] if own_relays is not None else []
+            # A member in the same network gets it at once, and even while no relay answers.
+            return [*hops, key] if self.is_on_same_lan(key) else hops
         if key not in self.members or key in self.pruned:
             return []
         if their_relays is None:
             return [self.detours.get(key, key)]
         near = {their_relays.relay, *self.members.rings.upstream(key, self.pruned)}
-        first = message.author == self.own or (message.hops == 0 and not self.members.rings.is_peer(message.author))
-        if self.own in near and not first:
+        is_first_peer = message.author == self.own or (
+            message.hops == 0 and not self.members.rings.is_peer(message.author)
+        )
+        if self.own in near and not is_first_peer:
             # The other peers near the client have got the message, too.
             return [key]
         return [key if peer == self.own else self.detours.get(peer, peer) for peer in sorted(near)]
@@ -158,16 +161,15 @@ class PathContext:
         """Whether to wait before passing on this message. That is so if this node is the first to pass it on, does not
         know yet where its author's packets come from, and should know soon."""
         author = self.members[message.author]
-        seen = self.stats.get(author.certified.wireguard)
         if message.kind in NOT_ABOUT_PATHS or message.hops:
             return False
         if author.role is not Role.CLIENT:
             # The member may have begun to send by TCP just now.
             return author.key in self.tcp.served and not self.reaches(author.key)
-        return seen is None or seen.endpoint is None
+        return self.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """A new message with the next number."""
+        """A new message with the next number. Numbers follow the clock, so that they keep growing after a restart."""
         self._number = max(self._number + 1, self._wall() * 1000)
         return PathMessage(kind, self.own, to, self._number, () if body else self.own_endpoints, body=body)
 
@@ -175,10 +177,10 @@ class PathContext:
         """The message that agrees to what another member has asked for."""
         return PathMessage(Kind.AGREED, self.own, message.author, message.number, self.own_endpoints)
 
-    def send(self, by: NodeKey, message: PathMessage) -> Message:
-        return m.SendMember(self.mesh, m.Channel.PATHS, by, write(self.mesh, message, self._identity))
+    def send(self, hop: NodeKey, message: PathMessage) -> Message:
+        return m.SendMember(self.mesh, m.Channel.PATHS, hop, write(self.mesh, message, self._identity))
 
     def send_via_relays(self, message: PathMessage) -> list[Message]:
         """Send a message by the path that every node derives. That path works whatever happens to the tunnel between
         the two."""
-        return [self.send(by, message) for by in self.next_hops(message)]
+        return [self.send(hop, message) for hop in self.next_hops(message)]

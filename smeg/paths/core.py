@@ -1,13 +1,13 @@
 """The core of the paths in one mesh: what this node agrees on with single members about the path between them.
 
 - If the tunnel between two peers does not answer, a third peer relays (`detours.py`).
-- A node that cannot be dialled makes direct tunnels with the members that it exchanges packets with
-  (`direct_paths.py`).
+- A client seeks direct paths to the members that it exchanges packets with (`direct_paths.py`).
 - If UDP does not get through, the gossip connection carries a tunnel (`tcp_fallback.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 
-All other paths are derived by every node from the list of members. This node also passes on messages between other
-members, if it could relay their packets.
+The Device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are derived
+by every node from the list of members. A peer also passes on the messages between other members, if it could relay
+their packets.
 """
 
 from __future__ import annotations
@@ -32,11 +32,13 @@ from smeg.paths.preshared_keys import KeyNegotiator
 from smeg.paths.tcp_fallback import TcpFallback
 from smeg.schedule import Schedule, Scheduled
 
-MESSAGE_RATE, MESSAGE_BURST, SENDERS = 50.0, 200.0, 1024
-"""messages that one member may bring per second, messages that it may bring at once, and the number of members whose
-allowance is remembered."""
+MESSAGE_RATE = 50.0
+"""The messages that one member may send or pass on to this node per second."""
+MESSAGE_BURST = 200.0
+MAX_SENDERS = 1024
+"""The most members whose rate is tracked."""
 MAX_WAITING = 64
-"""messages that wait until WireGuard's state is read again."""
+"""The most messages that wait for the next poll of WireGuard."""
 RELAYS_FOR = 600.0
 """Seconds after the last message between two other peers for which this node counts as their relay."""
 
@@ -64,7 +66,7 @@ class Paths(Scheduled):
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
         self._last_numbers: dict[NodeKey, int] = {}
         """The highest number of a message in which each member asked for something."""
-        self._allowances = Allowances(MESSAGE_RATE, MESSAGE_BURST, None, SENDERS)
+        self._allowances = Allowances(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
         self._waiting: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
@@ -106,7 +108,7 @@ class Paths(Scheduled):
             case m.DeviceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
-                return self._answer(message, now)
+                return self._answer_request(message, now)
             case m.PathsInherited():
                 self._inherited = message
                 self._resume(now)
@@ -114,10 +116,10 @@ class Paths(Scheduled):
                 return self._receive(message.payload, sender, now)
         return []
 
-    def _answer(self, request: m.Request, now: float) -> list[Message]:
+    def _answer_request(self, request: m.Request, now: float) -> list[Message]:
         """Answers which members have applied an eviction. This actor gets no other requests."""
         try:
-            answer, checks = self._evictions.ask(request.arguments.get("wireguard"), now)
+            answer, checks = self._evictions.progress(request.arguments.get("wireguard"), now)
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]
         return [*checks, m.Reply(request.ticket, answer)]
@@ -140,7 +142,7 @@ class Paths(Scheduled):
         self._context.detours = self._detours.hops()
         out += self._direct.act(schedule)
         hops = {**self._context.detours, **self._direct.hops()}
-        self._context.relayed = hops.keys()
+        self._context.agreed = hops.keys()
         out += self._tcp.act(schedule)
         if schedule.is_due(self._relays_until):
             self._relays_until = None
@@ -166,54 +168,63 @@ class Paths(Scheduled):
         return self._direct.end()
 
     def _receive(self, payload: bytes, sender: NodeKey, now: float) -> list[Message]:
+        """`sender` has brought the message. It is the author, or a relay."""
+        context = self._context
+        if not self._allowances.take(sender, now):
+            return []
         try:
-            if not self._allowances.take(sender, now):
-                return []
             message = read(self._mesh, payload)
-            own, author = self._context.own, message.author
-            if author not in self._context.members or author == own:
+            if message.author not in context.members or message.author == context.own:
                 return []
-            if message.to == own and message.kind is Kind.KEY:
-                return self._preshared.receive(message, sender, now)
+            if message.to == context.own:
+                return self._deliver(message, sender, now)
         except RemoteError:
             return []
-        if message.to != own:
-            if self._context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
-                self._waiting.append((message, payload))
-                return [m.PeerStatsNeeded(self._mesh)]
-            return self._pass_on(message, payload, now)
-        if message.kind is Kind.EVICTED:
-            return self._evictions.handle_request(message)
-        if message.kind is Kind.GONE:
-            self._evictions.handle_answer(message)
-            return []
-        if message.kind is Kind.AGREED:
-            self._detours.handle_agreement(message, now)
-            self._direct.handle_agreement(message, now)
-            self._tcp.handle_agreement(message, now)
-            return []
-        if message.number <= self._last_numbers.get(author, 0) or author in self._context.pruned:
-            return []
-        self._last_numbers[author] = message.number
-        if message.kind is Kind.AVOID:
-            self._unfit.handle_request(message, now)
-            return []
-        if message.kind is Kind.TCP:
-            return self._tcp.handle_request(message, sender)
-        between_peers = self._context.is_peer(author) and self._context.members.rings.is_peer(own)
-        if message.kind in (Kind.DIAL, Kind.DERIVED) or self._direct.has_path(author) or not between_peers:
-            return self._direct.handle_request(message, now)
-        return self._detours.handle_request(message, sender, now)
+        if context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
+            self._waiting.append((message, payload))
+            return [m.PeerStatsNeeded(self._mesh)]
+        return self._pass_on(message, payload, now)
+
+    def _deliver(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
+        """Hand a message for this node to the part that it concerns. Raises `RemoteError`."""
+        author = message.author
+        match message.kind:
+            case Kind.KEY:
+                return self._preshared.receive(message, sender, now)
+            case Kind.EVICTED:
+                return self._evictions.handle_request(message)
+            case Kind.GONE:
+                self._evictions.handle_answer(message)
+            case Kind.AGREED:
+                self._detours.handle_agreement(message, now)
+                self._direct.handle_agreement(message, now)
+                self._tcp.handle_agreement(message, now)
+            case _ if message.number > self._last_numbers.get(author, 0) and author not in self._context.pruned:
+                self._last_numbers[author] = message.number
+                return self._handle_path_request(message, sender, now)
+        return []
+
+    def _handle_path_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
+        context, author = self._context, message.author
+        between_peers = context.is_live_peer(author) and context.members.rings.is_peer(context.own)
+        match message.kind:
+            case Kind.AVOID:
+                self._unfit.handle_request(message, now)
+                return []
+            case Kind.TCP:
+                return self._tcp.handle_request(message, sender)
+            case Kind.RELAY | Kind.DIRECT if between_peers and not self._direct.has_path(author):
+                return self._detours.handle_request(message, sender, now)
+        return self._direct.handle_request(message, now)
 
     def _pass_on(self, message: PathMessage, payload: bytes, now: float) -> list[Message]:
         """Pass on a message between two other members, and add where the author's packets come from."""
-        context, author = self._context, self._context.members[message.author]
-        between_peers = context.is_peer(message.author) and context.is_peer(message.to)
+        context = self._context
+        between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):
             return []
-        seen = context.stats.get(author.certified.wireguard) if message.hops == 0 else None
         try:
-            onward = message.forwarded(seen.endpoint if seen is not None else None)
+            onward = message.forwarded(context.endpoint_of(message.author) if message.hops == 0 else None)
         except RemoteError:
             return []
         if not context.members.rings.is_peer(context.own):
@@ -222,8 +233,8 @@ class Paths(Scheduled):
             self._relays_until = now + RELAYS_FOR
         forwarded = forward(onward, payload)
         # The relay between two peers can reach both, whatever path packets take.
-        to = [message.to] if between_peers else context.next_hops(message)
-        sent = [m.SendMember(self._mesh, m.Channel.PATHS, by, forwarded) for by in to]
+        hops = [message.to] if between_peers else context.next_hops(message)
+        sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, forwarded) for hop in hops]
         return [*sent, *self._stop_relaying(message)]
 
     def _stop_relaying(self, message: PathMessage) -> list[Message]:

@@ -1,5 +1,9 @@
-"""If the tunnel between two peers does not answer, both agree on a third peer as relay. They return to their tunnel
-when it answers."""
+"""If the tunnel between two peers does not answer, both agree on a third peer as relay: a *detour*.
+
+One end sends `RELAY` through a random peer that it reaches. That peer passes it on only if it reaches the other end,
+too. The other end uses it as relay and answers `AGREED`. Without an answer, the next peer is tried. Meanwhile the
+Device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +24,13 @@ HIGHER_KEY_DELAY = 1.0
 """Seconds that the end with the higher key waits before it asks, because one request is enough."""
 DETOUR_TIMEOUT = 1.5
 """Seconds that the other end has to agree."""
-PAUSE, LONGEST_PAUSE = 5.0, 60.0
-"""Seconds before all relays are asked again if none was suitable, and the upper limit of this time. It doubles each
-time."""
+PAUSE = 5.0
+"""Seconds before all relays are tried again if none was suitable. This time doubles with each round."""
+LONGEST_PAUSE = 60.0
 STABLE_AFTER = 60.0
 """Seconds that a path has to last. After that, the next pause is short again."""
 MAX_RELAYS_TRIED = 8
-"""relays that are tried before a pause."""
+"""The most relays that are tried before a pause."""
 
 
 @dataclass(slots=True)
@@ -55,15 +59,17 @@ class Detour:
     paused_until: float = 0.0
     """Nothing is asked before this time."""
     pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
-    changed_at: float = float("-inf")
+    changed_at: float = -inf
     endpoints: tuple[Endpoint, ...] = ()
-    """The endpoints where the other end may be, as it says itself and as the relay says."""
+    """The endpoints where the other end may be, according to itself and to the relay."""
 
     def moved(self, relay: NodeKey | None, now: float) -> None:
         """Packets take this path from now on."""
         if now - self.changed_at >= STABLE_AFTER:
             self.pauses.succeeded()
-        self.relay, self.pending, self.crossed_request, self.changed_at = relay, None, None, now
+        self.relay = relay
+        self.changed_at = now
+        self.pending = self.crossed_request = None
         self.refused.clear()
 
     def note_crossing(self, message: PathMessage, sender: NodeKey, now: float) -> None:
@@ -120,7 +126,7 @@ class Detours:
             self._detours.clear()
             return []
         for key in sorted(context.unreachable_peers() - self._detours.keys()):
-            if context.is_peer(key):
+            if context.is_live_peer(key):
                 self._detours[key] = Detour(changed_at=now)
         by_tcp = frozenset(key for key in context.tcp.begun if key not in context.silent)
         if by_tcp - self._by_tcp:
@@ -129,7 +135,7 @@ class Detours:
         self._by_tcp = by_tcp
         out: list[Message] = []
         for key, detour in list(self._detours.items()):
-            if not context.is_peer(key):
+            if not context.is_live_peer(key):
                 del self._detours[key]
             else:
                 out += self._act_on(key, detour, schedule)
@@ -148,7 +154,7 @@ class Detours:
         if (is_lost and detour.relay is not None) or not schedule.is_due(self._asks_at(key, detour)):
             return []
         if is_lost:
-            relay = self._choose(key, detour)
+            relay = self._choose_relay(key, detour)
             if relay is not None:
                 return self._ask(key, detour, Kind.RELAY, relay, now)
             detour.pause(now)
@@ -162,21 +168,20 @@ class Detours:
         """The time from which this end may ask."""
         return max(detour.paused_until, detour.changed_at + (HIGHER_KEY_DELAY if key < self._context.own else 0.0))
 
-    def _choose(self, key: NodeKey, detour: Detour) -> NodeKey | None:
-        """A peer that may relay. This node reaches it. Whether it also reaches the other end, it knows itself: it
-        passes on the request only then."""
+    def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
+        """A peer that this node reaches, and that was not tried yet. Relays that cannot read the packets come first."""
         able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
         untried = [peer for peer in able if peer not in detour.refused]
         cannot_read = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
         return self._random.choice(cannot_read or untried) if untried else None
 
-    def _ask(self, key: NodeKey, detour: Detour, kind: Kind, by: NodeKey, now: float) -> list[Message]:
+    def _ask(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
         message = self._context.new_message(kind, key)
-        until = now + DETOUR_TIMEOUT + self._context.slack.of(by) + self._context.slack.of(key)
-        detour.pending = detour.last_request = PendingRequest(kind, message.number, by, until)
+        until = now + DETOUR_TIMEOUT + self._context.slack.of(relay) + self._context.slack.of(key)
+        detour.pending = detour.last_request = PendingRequest(kind, message.number, relay, until)
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the
         # request also goes to the other end directly.
-        hops = (by, key) if kind is Kind.DIRECT else (by,)
+        hops = (relay, key) if kind is Kind.DIRECT else (relay,)
         return [self._context.send(hop, message) for hop in hops]
 
     def leave(self, key: NodeKey, now: float) -> None:
@@ -189,7 +194,7 @@ class Detours:
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """The other end asks for another path. `sender` brought its message, so it can also relay its packets."""
-        if not self._context.is_peer(message.author):
+        if not self._context.is_live_peer(message.author):
             return []
         detour = self._detours.setdefault(message.author, Detour())
         if detour.pending is not None and detour.pending.kind is message.kind and self._context.own < message.author:
@@ -205,8 +210,8 @@ class Detours:
         before = detour.relay
         detour.moved(sender if message.kind is Kind.RELAY else None, now)
         # The relay stops when it passes on that both have agreed on a direct path.
-        by = before if message.kind is Kind.DIRECT and before is not None else sender
-        return self._context.send(by, self._context.agreement(message))
+        hop = before if message.kind is Kind.DIRECT and before is not None else sender
+        return self._context.send(hop, self._context.agreement(message))
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         detour = self._detours.get(message.author)

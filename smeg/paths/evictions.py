@@ -21,12 +21,12 @@ from smeg.paths.path_messages import Kind, PathMessage
 COMMAND = "evicted"
 ANSWERS_SINCE = 4
 """The lowest version of the gossip protocol with which a member answers."""
-ASK_AGAIN = 0.5
+REQUEST_INTERVAL = 0.5
 """Seconds between two requests to a member that has not answered."""
 MAX_ASKED = 128
-"""members that are asked at once."""
+"""The most members that are asked at once."""
 MAX_REMEMBERED = 64
-"""evictions whose answers are remembered."""
+"""The most evictions whose answers are remembered."""
 
 
 def number_of(wireguard: bytes) -> int:
@@ -43,11 +43,12 @@ class EvictionChecks:
         """The members that have no tunnel to an evicted node any more, by the number of that node."""
         self._ask_at = 0.0
 
-    def ask(self, text: object, now: float) -> tuple[dict[str, Any], list[Message]]:
+    def progress(self, text: object, now: float) -> tuple[dict[str, Any], list[Message]]:
         """The members by whether they have applied the eviction of this WireGuard key, and the requests to send.
         Raises `LocalError`."""
-        number, context = number_of(_key(text)), self._context
-        new = number not in self._gone
+        context = self._context
+        number = number_of(_parse_key(text))
+        is_new = number not in self._gone
         gone = self._gone[number] = self._gone.pop(number, set())
         while len(self._gone) > MAX_REMEMBERED:
             del self._gone[next(iter(self._gone))]
@@ -58,8 +59,8 @@ class EvictionChecks:
         unknown = {key for key, member in left.items() if member.record.protocol < ANSWERS_SINCE} - unreached
         waiting = left.keys() - unreached - unknown
         out: list[Message] = []
-        if new or now >= self._ask_at:
-            self._ask_at = now + ASK_AGAIN
+        if is_new or now >= self._ask_at:
+            self._ask_at = now + REQUEST_INTERVAL
             for key in sorted(waiting - {context.own})[:MAX_ASKED]:
                 out += context.send_via_relays(PathMessage(Kind.EVICTED, context.own, key, number))
         rows = {"applied": gone, "waiting": waiting, "unreached": unreached, "unknown": unknown}
@@ -87,7 +88,7 @@ class EvictionChecks:
             self._gone[message.number].add(message.author)
 
 
-def _key(text: object) -> bytes:
+def _parse_key(text: object) -> bytes:
     try:
         key = a2b_base64(str(text), strict_mode=True)
     except ValueError:

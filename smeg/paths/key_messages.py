@@ -19,14 +19,14 @@ _HEAD = struct.Struct(f">c B Q {NAME_BYTES}s")
 
 
 class Step(bytes, Enum):
-    """A step of the agreement. The steps of the member that leads come first."""
+    # The steps of the member that leads.
 
     OFFER = b"o"
     """Offers a public key."""
     TAKE = b"t"
     """Asks the other to use the named key from now on if it knows the key, otherwise none, and to confirm it."""
 
-    """The steps of the other member:"""
+    # The steps of the other member.
 
     ACCEPT = b"a"
     """Answers an offer with the ciphertext, and with the name of the key that results from it."""
@@ -38,7 +38,7 @@ class Step(bytes, Enum):
 
 SIZES = {Step.OFFER: PUBLIC_BYTES, Step.ACCEPT: CIPHERTEXT_BYTES}
 """Bytes of data in a message. A member that does not agree on keys sends none."""
-STATES = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
+REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
 """The values of `KeyMessage.refusal`. A message has the index of one of them."""
 
 
@@ -55,16 +55,16 @@ class KeyMessage:
 
 
 def pack(body: KeyMessage) -> bytes:
-    return _HEAD.pack(body.step.value, STATES.index(body.refusal), body.reply_to, body.key) + body.data
+    return _HEAD.pack(body.step.value, REFUSALS.index(body.refusal), body.reply_to, body.key) + body.data
 
 
 def read(body: bytes) -> KeyMessage:
     """The inverse of `pack`. Raises `RemoteError`."""
     try:
-        step, state, answers, key = _HEAD.unpack_from(body)
-        words = KeyMessage(Step(step), key, answers, STATES[state], body[_HEAD.size :])
+        step, refusal, reply_to, key = _HEAD.unpack_from(body)
+        message = KeyMessage(Step(step), key, reply_to, REFUSALS[refusal], body[_HEAD.size :])
     except (struct.error, ValueError, IndexError):
         raise RemoteError("malformed", "this message about a preshared key cannot be read") from None
-    if len(words.data) != (SIZES.get(words.step, 0) if words.refusal is None else 0):
+    if len(message.data) != (SIZES.get(message.step, 0) if message.refusal is None else 0):
         raise RemoteError("malformed", "this message about a preshared key has the wrong size")
-    return words
+    return message

@@ -12,7 +12,8 @@ class MemberBackoffs:
     """`first` and `longest` are the limits of a pause in seconds. It doubles each time."""
 
     def __init__(self, first: float, longest: float) -> None:
-        self._limits = first, longest
+        self._first = first
+        self._longest = longest
         self._failed: dict[NodeKey, tuple[float, Backoff]] = {}
         """When the pause is over, and how long the next one is."""
 
@@ -21,7 +22,7 @@ class MemberBackoffs:
         return self._failed[key][0] if key in self._failed else -inf
 
     def failed(self, key: NodeKey, now: float) -> None:
-        _, backoff = self._failed.get(key, (now, Backoff(None, *self._limits, inf)))
+        _, backoff = self._failed.get(key, (now, Backoff(None, self._first, self._longest, inf)))
         self._failed[key] = now + backoff.failed(now), backoff
 
     def succeeded(self, key: NodeKey) -> None:

@@ -17,10 +17,9 @@ from smeg.errors import RemoteError
 from smeg.wire import Word, pack, unpack
 
 MAX_ENDPOINTS = 8
-"""endpoints in a message."""
+"""The most endpoints in a message."""
 MAX_HOPS = 3
-"""members that may pass a message on: the relay of its author, the relay of its addressee, and a relay between these
-two."""
+"""A message is passed on at most by the relays of its author and its addressee, and by a relay between these two."""
 _DOMAIN = b"smegmesh/1/path\0"
 _NUMBER = struct.Struct(">Q")
 
@@ -29,14 +28,13 @@ class Kind(bytes, Enum):
     RELAY = b"r"
     """Asks that packets between the two go through the member that brings this message."""
     DIRECT = b"d"
-    """Asks that they take the tunnel between the two, which has shaken hands."""
+    """Asks that packets take the direct path between the two, which has answered."""
     DIAL = b"p"
-    """Asks for a tunnel. The author may be reached at the endpoints in the message, and sends to those of the
-    addressee."""
+    """Asks to try a direct path. The author may be reached at the endpoints in the message."""
     DERIVED = b"x"
-    """Asks that packets take the path that every node derives, because the tunnel between the two ends."""
+    """Asks that packets take the path that every node derives, because the direct path is given up."""
     AVOID = b"a"
-    """Asks a client to choose another relay, because packets between the two do not get through by way of the present
+    """Asks a client to choose another relay, because packets between the two do not get through with the present
     one. This message gets no answer."""
     TCP = b"t"
     """Asks the addressee to take the author's packets from the gossip connection, and to answer over it, because UDP
@@ -64,20 +62,20 @@ class PathMessage:
     number: int
     """Later messages of an author have higher numbers. An `AGREED` has the number of the message that it answers."""
     endpoints: tuple[Endpoint, ...] = ()
-    """The endpoints at which the author's WireGuard may be reached, as the author says."""
+    """The endpoints at which the author's WireGuard may be reached, according to the author."""
     observed: tuple[Endpoint, ...] = ()
-    """The endpoints from which its packets came, as the members say that passed the message on."""
+    """The endpoints from which its packets came, according to the members that passed the message on."""
     hops: int = 0
     """How many members have passed it on."""
     body: bytes = b""
     """Data that only some kinds have. Nodes of older versions drop a message that has a body."""
 
-    def forwarded(self, seen: Endpoint | None) -> PathMessage:
+    def forwarded(self, source: Endpoint | None) -> PathMessage:
         """The message as the next member gets it. Raises `RemoteError` if it was passed on too often."""
         if self.hops >= MAX_HOPS:
             raise RemoteError("path-too-long", "the message was passed on too often")
-        found = (*self.observed, seen) if seen is not None and len(self.observed) < MAX_ENDPOINTS else self.observed
-        return replace(self, observed=found, hops=self.hops + 1)
+        observed = (*self.observed, source)[:MAX_ENDPOINTS] if source is not None else self.observed
+        return replace(self, observed=observed, hops=self.hops + 1)
 
 
 def _signed(mesh: str, message: PathMessage) -> bytes:
@@ -108,7 +106,7 @@ def read(mesh: str, payload: bytes) -> PathMessage:
     word, items = unpack(payload)
     if word is not Word.LETTER or len(items) not in (8, 9):
         raise RemoteError("malformed", "this is not a message about a path")
-    kind, author, to, number, endpoints, seen, hops, *body, signature = items
+    kind, author, to, number, endpoints, observed, hops, *body, signature = items
     sizes = len(author), len(to), len(number), len(hops), len(signature)
     if sizes != (KEY_BYTES, KEY_BYTES, _NUMBER.size, 1, SIGNATURE_BYTES):
         raise RemoteError("malformed", "the parts of the message have the wrong sizes")
@@ -122,7 +120,7 @@ def read(mesh: str, payload: bytes) -> PathMessage:
         NodeKey(to),
         _NUMBER.unpack(number)[0],
         _endpoints(endpoints),
-        _endpoints(seen),
+        _endpoints(observed),
         hops[0],
         *body,
     )
@@ -139,9 +137,8 @@ def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
 
 
 def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The endpoints at which to look for the author of a message, the most promising first. Those are its own addresses
-    if they seem to be in a network of this node, and otherwise the addresses from which its packets were seen to
-    come."""
+    """The endpoints at which to look for the author of a message. Its own addresses come first if they seem to be in
+    a network of this node. Otherwise those come first that the relays have observed."""
     return tuple(dict.fromkeys((*nearby(message.endpoints, own), *message.observed, *message.endpoints)))
 
 

@@ -17,7 +17,7 @@ only stop packets cannot cause this.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from itertools import islice
 
@@ -40,11 +40,12 @@ KEYS_SINCE = 5
 """The lowest version of gossip with which a node agrees on keys (see `wire.VERSION`)."""
 RENEW_AFTER = 3600.0
 """Seconds for which a key is used. It is used for longer while no packets pass."""
-FRESH_FOR, OVERDUE = 100.0, 140.0
-"""Seconds since the last handshake. Until the first limit, the next handshake is not near. After the second, it is
-overdue."""
-ANSWER = 2.0
-"""Seconds that the other end has to answer, by way of up to two relays."""
+FRESH_FOR = 100.0
+"""Seconds after a handshake in which keys may be changed, because the next handshake is not near."""
+OVERDUE_AFTER = 140.0
+"""Seconds after a handshake from which the next one is overdue."""
+ANSWER_TIMEOUT = 2.0
+"""Seconds that the other end has to answer, through up to two relays."""
 USED_FOR = 10.0
 """Seconds after the last packets for which a tunnel counts as in use."""
 ASK_FOR_OFFER_AFTER = 30.0
@@ -52,9 +53,12 @@ ASK_FOR_OFFER_AFTER = 30.0
 FORGET_AFTER = 600.0
 """Seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
 MAX_PAIRS = 1000
-"""tunnels whose key is agreed on."""
-RATE, AT_ONCE = 2.0, 32
-"""requests per second, and requests at once. It takes about 3 KB to agree on a key."""
+"""The most tunnels that have a key."""
+REQUEST_RATE = 2.0
+"""Requests per second. It takes about 3 KB to agree on a key."""
+REQUEST_BURST = 32
+RATE_LIMIT_PAUSE = 1.0
+"""Seconds that a request waits if the rate is exceeded."""
 REMOTE_REASONS = {
     None: None,
     m.NoKeyReason.OFF: m.NoKeyReason.OFF_THERE,
@@ -73,7 +77,7 @@ class KeyNegotiator:
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
         """When the state of WireGuard was last read."""
-        self._rate_limit = Allowance(RATE, AT_ONCE)
+        self._rate_limit = Allowance(REQUEST_RATE, REQUEST_BURST)
         self._applied: m.PresharedApplied | None = None
         self._inherited: Mapping[bytes, Secret] = {}
         """The keys that an earlier daemon has left on the interface. Kept until the members are known."""
@@ -85,7 +89,8 @@ class KeyNegotiator:
     def applied(self, message: m.PresharedApplied) -> None:
         """The interface has these keys."""
         if self._applied is None:
-            self._inherited, self._wanted = message.keys, m.PresharedWanted(message.mesh, message.wanted, message.keys)
+            self._inherited = message.keys
+            self._wanted = m.PresharedWanted(message.mesh, message.wanted, message.keys)
         self._applied = message
 
     def _is_applied(self) -> bool:
@@ -96,19 +101,20 @@ class KeyNegotiator:
         """The state of all tunnels was read from WireGuard."""
         self._polled_at = now
         in_use = self._in_use.update(self._context.stats, now)
-        for pair in self._pairs_of(in_use, now) if self._is_ready(now) else ():
-            pair.begun_at, pair.used_at = min(pair.begun_at, now), now
+        for pair in self._pairs_of(in_use) if self._is_ready(now) else ():
+            pair.first_used_at = min(pair.first_used_at, now)
+            pair.last_used_at = now
 
-    def _pairs_of(self, wireguard: Iterable[bytes], now: float) -> list[Pair]:
+    def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
         """The pairs with these WireGuard keys, if the keys belong to members."""
-        found = {pair.wireguard: pair for pair in self._pairs.values()}
-        new = {key for key in wireguard if key not in found}
+        pairs = {pair.wireguard: pair for pair in self._pairs.values()}
+        new = {key for key in wireguard if key not in pairs}
         for key, member in self._context.members.table.items() if new else ():
-            if member.certified.wireguard in new and (pair := self._pair(key, now)) is not None:
-                found[pair.wireguard] = pair
-        return [found[key] for key in wireguard if key in found]
+            if member.certified.wireguard in new and (pair := self._pair(key)) is not None:
+                pairs[pair.wireguard] = pair
+        return [pairs[key] for key in wireguard if key in pairs]
 
-    def _pair(self, key: NodeKey, now: float) -> Pair | None:
+    def _pair(self, key: NodeKey) -> Pair | None:
         """The pair with a member. None if there are too many pairs."""
         wireguard = self._context.members[key].certified.wireguard
         pair = self._pairs.get(key)
@@ -120,8 +126,8 @@ class KeyNegotiator:
         return pair
 
     def _is_ready(self, now: float) -> bool:
-        """Whether this node's own WireGuard key in the list of members is known, and the keys on its interface are,
-        too. If the WireGuard key is a new one, all pairs start again."""
+        """Whether the members and the preshared keys on the interface are known. If this node has a new WireGuard key,
+        all pairs start again."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
@@ -130,12 +136,13 @@ class KeyNegotiator:
         # With another WireGuard key all tunnels are new.
         self._pairs.clear()
         for key, member in self._context.members.table.items() if self._inherited else ():
-            left = self._inherited.get(member.certified.wireguard)
-            if left is not None and (pair := self._pair(key, now)) is not None:
-                pair.use_key(left, now)
+            inherited = self._inherited.get(member.certified.wireguard)
+            if inherited is not None and (pair := self._pair(key)) is not None:
+                pair.use_key(inherited, now)
                 # The age of this key is unknown.
                 pair.since = None
-        self._inherited, self._wanted = {}, replace(self._wanted, own=own.certified.wireguard)
+        self._inherited = {}
+        self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
 
     # The next steps.
@@ -145,11 +152,11 @@ class KeyNegotiator:
         if not self._is_ready(now):
             return []
         context = self._context
-        for key in islice(context.silent, AT_ONCE):
+        for key in islice(context.silent, REQUEST_BURST):
             # The pair is needed even if there is no key here, because the other end may have one that this host has
             # lost.
             if key in context.members:
-                self._pair(key, now)
+                self._pair(key)
         for key, pair in list(self._pairs.items()):
             member = context.members.get(key)
             if member is None or member.certified.wireguard != pair.wireguard or self._is_expired(key, pair, now):
@@ -158,16 +165,17 @@ class KeyNegotiator:
         for key, pair in sorted(self._pairs.items()):
             if key in context.pruned:
                 # A member that returns may have lost its key.
-                pair.unsure, pair.proposed = pair.key is not None, pair.key
+                pair.unsure = pair.key is not None
+                pair.proposed = pair.key
                 pair.reset_pause()
             else:
-                out += [*self._answer(key, pair), *self._act_on(key, pair, now)]
+                out += [*self._confirm(key, pair), *self._act_on(key, pair, now)]
                 schedule.wake_at(self._deadline(pair))
         return [*out, *self._wanted_keys(), *self._report()]
 
     def _is_expired(self, key: NodeKey, pair: Pair, now: float) -> bool:
         assert self._applied is not None
-        last = max(pair.used_at, pair.received_at, pair.compared_at)
+        last = max(pair.last_used_at, pair.received_at, pair.compared_at)
         idle = pair.pending is None and key not in self._context.silent and now >= last + FORGET_AFTER
         return idle and (pair.key is None or (self._is_applied() and pair.wireguard not in self._applied.keys))
 
@@ -176,22 +184,24 @@ class KeyNegotiator:
             pair.timed_out(now)
         if pair.pending is not None or now < pair.paused_until:
             return []
-        lost, leads = self._needs_comparison(key, pair, now), self._leads(key)
+        must_compare = self._needs_comparison(key, pair, now)
+        leads = self._leads(key)
         if self._context.members[key].record.protocol < KEYS_SINCE:
-            pair.no_key_reason, pair.unsure = m.NoKeyReason.OLDER, False
-            if lost:
+            pair.no_key_reason = m.NoKeyReason.OLDER
+            pair.unsure = False
+            if must_compare:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
                 pair.use_key(None, now)
             return []
         if pair.no_key_reason is m.NoKeyReason.OLDER:
             pair.no_key_reason = None
         if self._no_key_reason is not None and pair.key is not None:
-            pair.unsure, pair.proposed = True, None
-        elif lost or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
-            pair.unsure, pair.proposed = True, pair.new or pair.key
-        used = now < pair.used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
+            pair.propose(None)
+        elif must_compare or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
+            pair.propose(pair.new or pair.key)
+        used = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
         if not leads:
-            awaits_offer = used and pair.key is None and now >= pair.begun_at + ASK_FOR_OFFER_AFTER
+            awaits_offer = used and pair.key is None and now >= pair.first_used_at + ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if pair.unsure or awaits_offer else []
         if pair.unsure:
@@ -210,8 +220,8 @@ class KeyNegotiator:
     def _leads(self, key: NodeKey) -> bool:
         """Whether this node leads, of the two. If one of them is a client, the client leads, because its messages go
         straight to its relay."""
-        clients = [self._context.members[one].role is Role.CLIENT for one in (self._context.own, key)]
-        return clients[0] if clients[0] != clients[1] else self._context.own < key
+        own, other = self._context.members[self._context.own], self._context.members[key]
+        return own.role is Role.CLIENT if own.role is not other.role else own.key < key
 
     def _last_handshake(self, pair: Pair) -> float | None:
         """The time of the last handshake between the two."""
@@ -219,25 +229,25 @@ class KeyNegotiator:
         return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
 
     def _has_fresh_session(self, pair: Pair, now: float) -> bool:
-        shaken_at = self._last_handshake(pair)
-        return shaken_at is not None and now < shaken_at + FRESH_FOR
+        handshake_at = self._last_handshake(pair)
+        return handshake_at is not None and now < handshake_at + FRESH_FOR
 
     def _needs_comparison(self, key: NodeKey, pair: Pair, now: float) -> bool:
         """Whether a handshake is overdue, and the two have not compared their keys since."""
-        silence, shaken_at = self._context.silent.get(key), self._last_handshake(pair)
+        silence, handshake_at = self._context.silent.get(key), self._last_handshake(pair)
         if silence is not None:
             return pair.compared_at < silence.since
-        overdue = shaken_at is not None and now >= shaken_at + OVERDUE and now < pair.used_at + USED_FOR
-        return overdue and shaken_at is not None and pair.compared_at < shaken_at + OVERDUE
+        is_used = now < pair.last_used_at + USED_FOR
+        return is_used and handshake_at is not None and pair.compared_at < handshake_at + OVERDUE_AFTER <= now
 
     # Messages.
 
     def _ask(self, key: NodeKey, pair: Pair, body: KeyMessage, now: float, seed: Secret | None = None) -> list[Message]:
         if not self._rate_limit.take(now):
-            pair.paused_until = now + 1.0
+            pair.paused_until = now + RATE_LIMIT_PAUSE
             return []
         message = self._context.new_message(Kind.KEY, key, pack(body))
-        pair.pending = KeyRequest(body.step, message.number, now + ANSWER + pair.pause, seed)
+        pair.pending = KeyRequest(body.step, message.number, now + ANSWER_TIMEOUT + pair.pause, seed)
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
@@ -263,35 +273,38 @@ class KeyNegotiator:
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handles a message from the other end. Raises `RemoteError`."""
         body = read(message.body)
-        pair = self._pair(message.author, now) if self._is_ready(now) else None
+        pair = self._pair(message.author) if self._is_ready(now) else None
         if pair is None:
             return []
-        question = pair.pending if pair.pending is not None and pair.pending.number == body.reply_to else None
-        if question is None and message.number <= pair.last_number:
+        request = pair.pending if pair.pending is not None and pair.pending.number == body.reply_to else None
+        if request is None and message.number <= pair.last_number:
             return []
-        pair.last_number, pair.received_at = max(pair.last_number, message.number), now
+        pair.last_number = max(pair.last_number, message.number)
+        pair.received_at = now
         pair.no_key_reason = REMOTE_REASONS[body.refusal]
         match body.step, self._leads(message.author):
             case Step.OFFER, False:
                 return self._accept(pair, message, body, sender, now)
             case Step.TAKE, False:
                 self._plan_handshake(pair, message.author, body.key not in (name_of(pair.key), name_of(pair.new)))
-                pair.use_key(pair.known(body.key) if self._no_key_reason is None else None, now)
+                pair.use_key(pair.key_named(body.key) if self._no_key_reason is None else None, now)
                 pair.agreed(now)
                 pair.pending_reply = message.number, sender
                 if pair.key is None:
                     # The other end has to offer another key.
                     pair.refused(now)
-            case Step.ACCEPT, True if question is not None and question.seed is not None:
-                self._complete(pair, message.author, body, question.seed, now)
-            case Step.HAS, True if question is not None and question.step is Step.TAKE:
+            case Step.ACCEPT, True if request is not None and request.seed is not None:
+                self._complete(pair, message.author, body, request.seed, now)
+            case Step.HAS, True if request is not None and request.step is Step.TAKE:
                 self._plan_handshake(pair, message.author, pair.differs or body.key != name_of(pair.proposed))
-                pair.use_key(pair.known(body.key), now)
+                pair.use_key(pair.key_named(body.key), now)
                 pair.agreed(now)
             case Step.ASK, True:
                 pair.differs = body.key != name_of(pair.key)
-                pair.use_key(pair.known(body.key), now)
-                pair.pending, pair.unsure, pair.proposed, pair.used_at = None, True, pair.key, now
+                pair.use_key(pair.key_named(body.key), now)
+                pair.propose(pair.key)
+                pair.pending = None
+                pair.last_used_at = now
                 pair.reset_pause()
         return []
 
@@ -315,7 +328,7 @@ class KeyNegotiator:
         return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
 
     def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
-        """Take in the answer to an offer."""
+        """Handle the answer to an offer."""
         if body.refusal is not None:
             pair.refused(now)
             return
@@ -325,18 +338,20 @@ class KeyNegotiator:
             self._failed(pair, error, now)
             return
         if name_of(key) == body.key:
-            pair.pending, pair.new = None, key
+            pair.pending = None
+            pair.new = key
         else:
             # One of the two does not know yet that the other has a new WireGuard key.
             pair.timed_out(now)
 
-    def _answer(self, key: NodeKey, pair: Pair) -> list[Message]:
+    def _confirm(self, key: NodeKey, pair: Pair) -> list[Message]:
         """Once the interface has the key, confirm it to the other end, and start a handshake if one is needed."""
         if not self._is_applied():
             return []
         out: list[Message] = []
         if pair.pending_reply is not None:
-            (number, sender), pair.pending_reply = pair.pending_reply, None
+            number, sender = pair.pending_reply
+            pair.pending_reply = None
             content = KeyMessage(Step.HAS, name_of(pair.key), number, self._no_key_reason)
             out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
         if pair.needs_handshake:

@@ -10,11 +10,13 @@ from smeg.messages.paths import NoKeyReason, PresharedKey
 from smeg.paths.key_agreement import NO_KEY, name_of
 from smeg.paths.key_messages import Step
 
-PAUSE, GROWS, LONGEST_PAUSE = 1.0, 1.5, 3600.0
-"""Seconds before a member that did not answer is asked again, the factor by which this time grows, and its upper limit.
-If an answer was lost while keys were being changed, another one has to come before the session ends."""
-REFUSED = 3600.0
-"""Seconds before a member that has no key to give is asked for one again."""
+PAUSE = 1.0
+"""Seconds before a member that did not answer is asked again."""
+PAUSE_GROWTH = 1.5
+"""Less than doubling: if an answer is lost while keys are changed, another one has to come before the session ends."""
+LONGEST_PAUSE = 3600.0
+PAUSE_AFTER_REFUSAL = 3600.0
+"""Seconds before a member that does not agree on keys is asked again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +42,7 @@ class Pair:
     """A key that both ends know and neither uses yet."""
     since: float | None = None
     """When the two agreed on `key`. None if there is no key, or if an earlier daemon agreed on it."""
-    always_since: float | None = None
+    protected_since: float | None = None
     """Since when there has been a key without interruption."""
     no_key_reason: NoKeyReason | None = None
 
@@ -64,43 +66,53 @@ class Pair:
     pause: float = PAUSE
     offers_at: float = -inf
     """No new key is asked for before this time."""
-    begun_at: float = inf
-    used_at: float = -inf
-    """When packets were first and last seen to pass."""
+    first_used_at: float = inf
+    last_used_at: float = -inf
 
     def use_key(self, key: Secret | None, now: float) -> None:
         """Use this key from now on."""
         self.new = None
-        if key != self.key:
-            before, self.key = self.key, key
-            self.since = now if key is not None else None
-            self.always_since = self.always_since if before is not None and key is not None else self.since
+        if key == self.key:
+            return
+        self.since = now if key is not None else None
+        if key is None or self.key is None:
+            self.protected_since = self.since
+        self.key = key
 
-    def known(self, name: bytes) -> Secret | None:
+    def propose(self, key: Secret | None) -> None:
+        """The two ends have to compare their keys. If this node leads, it asks the other end to take this one."""
+        self.unsure = True
+        self.proposed = key
+
+    def key_named(self, name: bytes) -> Secret | None:
         """The key with this name. None if it is not known here."""
         return next((key for key in (self.key, self.new) if name != NO_KEY and name_of(key) == name), None)
 
     def timed_out(self, now: float) -> None:
-        self.pending, self.paused_until = None, now + self.pause
-        self.pause = min(GROWS * self.pause, LONGEST_PAUSE)
+        self.pending = None
+        self.paused_until = now + self.pause
+        self.pause = min(PAUSE_GROWTH * self.pause, LONGEST_PAUSE)
 
     def refused(self, now: float) -> None:
-        """The other end has no key to give."""
-        self.pending, self.offers_at = None, now + REFUSED
+        """The other end does not agree on a key."""
+        self.pending = None
+        self.offers_at = now + PAUSE_AFTER_REFUSAL
 
     def agreed(self, now: float) -> None:
         """Both ends have the same key."""
-        self.pending, self.unsure, self.proposed, self.differs = None, False, None, False
+        self.pending = self.proposed = None
+        self.unsure = self.differs = False
         self.compared_at = now
         self.reset_pause()
 
     def reset_pause(self) -> None:
         """Ask again without waiting."""
-        self.paused_until, self.pause = -inf, PAUSE
+        self.paused_until = -inf
+        self.pause = PAUSE
 
-    def status(self, shaken_at: float | None) -> PresharedKey:
-        """The state as other actors get it. `shaken_at` is the time of the last handshake."""
+    def status(self, handshake_at: float | None) -> PresharedKey:
+        """The state as other actors get it. `handshake_at` is the time of the last handshake."""
         if self.key is None:
             return PresharedKey(no_key_reason=self.no_key_reason)
-        used = shaken_at is not None and self.always_since is not None and shaken_at >= self.always_since
+        used = handshake_at is not None and self.protected_since is not None and handshake_at >= self.protected_since
         return PresharedKey(self.since, used)

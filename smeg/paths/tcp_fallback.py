@@ -1,9 +1,13 @@
 """If UDP does not get through, the packets of a tunnel take the gossip connection, which is TCP.
 
 That is slow, so it is done only if nothing else is left: no member answers this node by UDP, no relay to a peer was
-found for a long time, or only small packets get through to it. This node asks some peers. The first one that agrees
-gets the tunnel, and relays to the others. A peer that is asked only has to agree, because WireGuard answers to wherever
-packets come from.
+found for a long time, or only small packets get through to it.
+
+1. The Device actor reports that (`smeg/tunnels/udp_tests.py`, `smeg/tunnels/meter.py`), and this node sends `TCP` to
+   some peers. The first one that agrees gets the tunnel, and relays to the others.
+2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer (`smeg/edges/gossip/datagrams.py`),
+which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers to wherever packets come from.
+3. The Device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
 """
 
 from __future__ import annotations
@@ -20,26 +24,27 @@ from smeg.schedule import Schedule
 
 TCP_SINCE = 3
 """The lowest version of gossip with which a node accepts such packets (see `wire.VERSION`)."""
-PATIENCE, LONGEST_PATIENCE = 5.0, 60.0
-"""Seconds for which a single peer has to be unreachable while others answer, and the upper limit of this time. Usually
-another peer relays by then."""
+DELAY = 5.0
+"""Seconds for which a single peer has to be unreachable while others answer. Usually another peer relays by then."""
 JITTER_PER_PEER = 0.05
 """Seconds for each peer of the mesh. Each node waits for a random additional time of up to this sum. So if a peer has
 no WireGuard at all, not all nodes ask it at once."""
+LONGEST_DELAY = 60.0
 PEERS_ASKED = 4
-"""peers that are asked at a time."""
+"""The number of peers that are asked at a time."""
 REQUEST_TIMEOUT = 2.0
 """Seconds that they have to agree. The connection may have to be made first."""
 HANDSHAKE_TIMEOUT = 8.0
 """Seconds that a tunnel has to shake hands, or to answer again after it fell silent."""
 NEXT_TUNNEL_AFTER = 5.0
-"""Seconds between two such tunnels, because the first may lead to all other members."""
-PAUSE, LONGEST_PAUSE = 5.0, 600.0
-"""Seconds before a peer is asked again after a failure, and the upper limit of this time. It doubles each time."""
+"""Seconds between two tunnels by TCP, because the first may lead to all other members."""
+PAUSE = 5.0
+"""Seconds before a peer is asked again after a failure. This time doubles with each failure."""
+LONGEST_PAUSE = 600.0
 SMALL = b"small"
-"""The body of a message that asks for such a tunnel because only small packets get through. Older nodes expect none."""
+"""The body of a request that is made because only small packets get through. Older nodes expect none."""
 MAX_TCP_TUNNELS = 16
-"""such tunnels that one node begins."""
+"""The most tunnels by TCP that one node begins."""
 
 
 class TcpFallback:
@@ -47,21 +52,21 @@ class TcpFallback:
         self._context = context
         self._random = random
         self._begun: dict[NodeKey, float | None] = {}
-        """The tunnels over TCP that this node began, and when each is given up. None while it answers."""
+        """The tunnels by TCP that this node began, and when each is given up. None while it answers."""
         self._requests: dict[NodeKey, int] = {}
         """The peers that were asked, and the number of the message to each."""
         self._small_packets_only: set[NodeKey] = set()
-        """The members to which only small packets got through when the last such tunnel with them began."""
+        """The members to which only small packets got through when their last tunnel by TCP began."""
         self._next_at = 0.0
         """No other peer is asked before this time."""
-        self._patience: dict[NodeKey, float] = {}
+        self._delays: dict[NodeKey, float] = {}
         self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
     def begun(self) -> frozenset[NodeKey]:
         return frozenset(self._begun)
 
     def small_packets_only(self) -> frozenset[NodeKey]:
-        """The members with such a tunnel because only small packets get through by UDP."""
+        """The members with a tunnel by TCP because only small packets get through by UDP."""
         return frozenset(self._small_packets_only & {*self._begun, *self._context.tcp.served})
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -80,6 +85,10 @@ class TcpFallback:
             elif schedule.is_due(fails_at):
                 del self._begun[key]
                 self._pauses.failed(key, now)
+        return self._ask(schedule)
+
+    def _ask(self, schedule: Schedule) -> list[Message]:
+        context, now = self._context, schedule.now
         candidates = self._candidates() if len(self._begun) < MAX_TCP_TUNNELS else []
         if now < self._next_at:
             if candidates:
@@ -116,8 +125,10 @@ class TcpFallback:
 
     def _set_reason(self, key: NodeKey, small_packets_only: bool) -> None:
         """Remember why the tunnel with this member takes the gossip connection."""
-        self._small_packets_only -= {key}
-        self._small_packets_only |= {key} if small_packets_only else set()
+        if small_packets_only:
+            self._small_packets_only.add(key)
+        else:
+            self._small_packets_only.discard(key)
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         """The first peer that agrees gets the tunnel. If this node is a client, each peer that agrees gets one."""
@@ -147,7 +158,7 @@ class TcpFallback:
         if own is None or own.role is Role.CLIENT:
             return frozenset()
         return frozenset(
-            key for key in {*context.silent, *context.small_packets_only, *self._begun} if context.is_peer(key)
+            key for key in {*context.silent, *context.small_packets_only, *self._begun} if context.is_live_peer(key)
         )
 
     def _udp_fails(self, key: NodeKey) -> bool:
@@ -157,7 +168,7 @@ class TcpFallback:
         )
 
     def _candidates(self) -> list[NodeKey]:
-        """The members with which this node should begin such a tunnel, if no other member relays to them."""
+        """The members with which this node should begin a tunnel by TCP, if no other member relays to them."""
         context = self._context
         if not context.silent and not context.small_packets_only:
             return []
@@ -166,15 +177,15 @@ class TcpFallback:
             for key in sorted(self._needed())
             if self._udp_fails(key)
             and key not in self._begun
-            and key not in context.relayed
+            and key not in context.agreed
             and context.members[key].record.protocol >= TCP_SINCE
         ]
 
     def _asks_at(self, key: NodeKey) -> float:
-        """The time from which a tunnel over TCP may be asked for."""
+        """The time from which a tunnel by TCP may be asked for."""
         paused_until = self._pauses.until(key)
         if self._context.udp_blocked or key not in self._context.silent:
             return paused_until
-        most = min(PATIENCE + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_PATIENCE)
-        patience = self._patience.setdefault(key, self._random.uniform(PATIENCE, most))
-        return max(paused_until, self._context.silent[key].since + patience)
+        longest = min(DELAY + JITTER_PER_PEER * len(self._context.members.rings.peers), LONGEST_DELAY)
+        delay = self._delays.setdefault(key, self._random.uniform(DELAY, longest))
+        return max(paused_until, self._context.silent[key].since + delay)

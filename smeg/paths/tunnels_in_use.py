@@ -5,13 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from smeg.device.trials import has_session
-from smeg.model.device import PeerStats
+from smeg.model.device import PeerStats, has_session
 
 WINDOW = 60.0
 """Seconds after which counting starts again."""
-ENOUGH = 1000
-"""Bytes within that time, in both directions together. Handshakes and keep-alives take at most 350."""
+MIN_BYTES = 1000
+"""Bytes within that time, in both directions together. Handshakes and keepalives take at most 350."""
 
 
 class TunnelsInUse:
@@ -26,9 +25,8 @@ class TunnelsInUse:
         if self._counted is None or now - self._since >= WINDOW:
             self._counted, self._since = stats, now
         alive = {key: tunnel for key, tunnel in stats.items() if has_session(tunnel)}
-        return [key for key, tunnel in alive.items() if _moved(tunnel, counted.get(key)) >= ENOUGH]
+        return [key for key, tunnel in alive.items() if _bytes_since(tunnel, counted.get(key)) >= MIN_BYTES]
 
 
-def _moved(tunnel: PeerStats, before: PeerStats | None) -> int:
-    """Bytes."""
+def _bytes_since(tunnel: PeerStats, before: PeerStats | None) -> int:
     return tunnel.received + tunnel.sent - (before.received + before.sent if before is not None else 0)

@@ -1,27 +1,32 @@
 """Makes WireGuard start handshakes: for new tunnels, for tunnels with a new path, and after a failure.
 
 By itself, WireGuard waits for the next packet, repeats a lost handshake after 5 s, and keeps using a session for 15 s
-that the other end has lost. A keepalive starts a handshake at once if the peer was just added. So a tunnel is restarted
-by removing its peer, adding it again and sending a keepalive.
+that the other end has lost. A keepalive starts a handshake at once if the peer was just added. So a tunnel is
+*restarted* by removing its peer, adding it again and sending a keepalive.
 
 Two handshakes that cross undo each other. So the end with the lower key starts at once, and the other end only if no
-handshake was completed a little later.
+handshake was completed a little later. If a handshake fails, `smeg/device/trials.py` repeats it.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
+from smeg.device.desired_state import View
 from smeg.device.interface import Interface
 from smeg.device.interface_planner import InterfacePlanner
-from smeg.device.trials import EndpointTrials, has_session
+from smeg.device.trials import EndpointTrials
+from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.model.device import PeerStats, WgPeer, has_session
+from smeg.model.members import Members
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
-from smeg.tunnels.repairs import unknown_to_relays
 
-BATCH, BATCH_INTERVAL = 32, 0.25
-"""Handshakes that are started at a time, and seconds until the next ones."""
+BATCH = 32
+"""The most handshakes that are started at a time."""
+BATCH_INTERVAL = 0.25
+"""Seconds between two full batches."""
 HIGHER_KEY_WAIT = 1.5
 """Seconds that the end with the higher key waits for the other to start."""
 WAIT_AFTER_START = 0.5
@@ -54,7 +59,7 @@ class HandshakeStarter:
 
     def restart(self, keys: Collection[bytes]) -> None:
         """Restart these tunnels with the next plan."""
-        self._interface.drop(keys)
+        self._interface.reset_peers(keys)
         self._keepalive_after_plan.update(keys)
 
     def change_relays(self, before: Mapping[NodeKey, NodeKey]) -> None:
@@ -63,10 +68,10 @@ class HandshakeStarter:
         planner = self._planner
         if before == planner.relayed:
             return
-        stats = self._interface.read_stats() or {}
+        stats = self._interface.read_stats()
         rerouted = unknown_to_relays(planner.view.members, before, planner.relayed, stats)
         direct = planner.wireguard_keys(before.keys() - planner.relayed.keys())
-        self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.open}
+        self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._trials.pending}
         for member, key in direct.items():
             # If the relay has died, the other end may have given up the session. If there is none, a handshake through
             # the relay was lost, and WireGuard would wait before the next one.
@@ -76,21 +81,23 @@ class HandshakeStarter:
             elif has_session(stats.get(key)) and not planner.is_client():
                 # The other end may have moved first, and then have followed a last packet back to the relay.
                 self._keepalive_after_plan.add(key)
-        self._interface.drop((*rerouted, *self._moved))
+        self._interface.reset_peers((*rerouted, *self._moved))
         self._trials.forget((*rerouted, *direct.values()))
 
-    def added(self, keys: Iterable[bytes], wait: float, now: float) -> list[bytes]:
-        """A plan has added these peers. Returns the peers with which WireGuard has started a handshake by itself."""
+    def plan_applied(self, added: Iterable[bytes], wait: float, now: float) -> list[bytes]:
+        """Schedule handshakes with the peers that a plan has added. `wait`: seconds that the higher key waits. Returns
+        the peers with which WireGuard has started a handshake by itself."""
         planned, relayed = self._interface.planned, self._planner.relayed_keys()
         # Idle tunnels through relays make their handshake when they are needed.
-        needed = [key for key in keys if key not in relayed or key in self._moved]
+        needed = [key for key in added if key not in relayed or key in self._moved]
         for key in needed:
             if self._interface.public_key < key and not planned[key].keepalive:
                 self._keepalives[key] = now
             else:
                 self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + self._slack.of(key)
         self.send_keepalives(sorted(self._keepalive_after_plan), now)
-        self._keepalive_after_plan, self._moved = set(), set()
+        self._keepalive_after_plan.clear()
+        self._moved.clear()
         return [key for key in needed if planned[key].keepalive]
 
     def act(self, schedule: Schedule) -> list[bytes]:
@@ -103,7 +110,7 @@ class HandshakeStarter:
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
         is_client, can_dial = self._planner.is_client(), self._interface.can_dial
-        stats = (self._interface.read_stats() if is_client or restarts else None) or {}
+        stats = self._interface.read_stats() if is_client or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
         current = {key: stats[key].endpoint if is_client and key in stats else None for key in keepalives}
@@ -113,8 +120,56 @@ class HandshakeStarter:
         return keepalives + restarts
 
 
-def _pop_due(times: dict[bytes, float], now: float, most: int) -> list[bytes]:
-    due = [key for key, at in times.items() if at <= now][:most]
+def _pop_due(times: dict[bytes, float], now: float, limit: int) -> list[bytes]:
+    due = [key for key, at in times.items() if at <= now][:limit]
     for key in due:
         del times[key]
     return due
+
+
+def unknown_to_relays(
+    members: Members,
+    before: Mapping[NodeKey, NodeKey],
+    after: Mapping[NodeKey, NodeKey],
+    stats: Mapping[bytes, PeerStats],
+) -> list[bytes]:
+    """The peers whose sessions their new relays do not know. A relay knows a session only if it has passed on the
+    handshake. `before` and `after`: member → its relay."""
+
+    def endpoint_of(key: NodeKey) -> Endpoint | None:
+        """The endpoint at which WireGuard reaches a member."""
+        tunnel = stats.get(members[key].certified.wireguard) if key in members else None
+        return tunnel.endpoint if tunnel is not None else None
+
+    unknown = []
+    for key, relay in after.items():
+        former = before.get(key)
+        if relay == former or key not in members:
+            continue
+        # The other end may have come by the new relay already, or may send directly.
+        used = endpoint_of(key)
+        if used != endpoint_of(relay) and (former is None or used == endpoint_of(former)):
+            unknown.append(members[key].certified.wireguard)
+    return unknown
+
+
+def answered_through_relay(
+    view: View, relayed: Iterable[NodeKey], stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer]
+) -> dict[bytes, Endpoint]:
+    """The direct tunnels of a client in which WireGuard answers through a relay, each with the right endpoint.
+
+    WireGuard answers to where the last packet came from. If the other end did not know the direct tunnel yet, that
+    packet came through a relay. `relayed`: the members that are meant to be reached through a relay."""
+    members = view.members
+    if members.rings.is_peer(view.own):
+        return {}
+    relayed_keys = {members[key].certified.wireguard for key in relayed if key in members}
+    roamed = {}
+    for key, peer in planned.items():
+        used = stats[key].endpoint if key in stats else None
+        if peer.keepalive and key not in relayed_keys and used and peer.endpoint and used != peer.endpoint:
+            roamed[key] = used, peer.endpoint
+    if not roamed:
+        return {}
+    owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
+    return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}

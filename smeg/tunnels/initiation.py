@@ -18,13 +18,14 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.tunnels.relaying import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
 
 ENTROPY = 36
-"""random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to it."""
+"""The number of random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to
+it."""
 _CONSTRUCTION = b"Noise_IKpsk2_25519_ChaChaPoly_BLAKE2s"
 _IDENTIFIER = b"WireGuard v1 zx2c4 Jason@zx2c4.com"
 _TAI64 = 2**62 + 10
 """The number that TAI64 adds to seconds since 1970."""
 _TIMESTAMP = struct.Struct(">QI")
-_FIRST = bytes(12)
+_NONCE = bytes(12)
 """The nonce for every key, because each key encrypts only once."""
 
 
@@ -39,10 +40,10 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     digest = _hash(digest + public)
     (chain,) = _derive(chain, public, 1)
     chain, key = _derive(chain, crypto_scalarmult(ephemeral.reveal(), peer), 2)
-    static = encrypt(x25519_public(own), digest, _FIRST, key)
+    static = encrypt(x25519_public(own), digest, _NONCE, key)
     digest = _hash(digest + static)
     chain, key = _derive(chain, crypto_scalarmult(own.reveal(), peer), 2)
-    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _FIRST, key)
+    timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
     return message + checksum(message, mac_key(peer)) + bytes(16)
 
@@ -50,9 +51,10 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
 def answered(packet: bytes, entropy: bytes) -> bool:
     """Whether this packet answers the initiation that was made with `entropy`: with a response, or with the cookie of a
     busy host."""
-    sizes = {RESPONSE: (RESPONSE_BYTES, 8), COOKIE: (COOKIE_BYTES, 4)}
-    size, at = sizes.get(packet[:4], (0, 0))
-    return len(packet) == size > 0 and packet[at : at + 4] == entropy[32:ENTROPY]
+    index = entropy[32:ENTROPY]
+    if packet.startswith(RESPONSE):
+        return len(packet) == RESPONSE_BYTES and packet[8:12] == index
+    return packet.startswith(COOKIE) and len(packet) == COOKIE_BYTES and packet[4:8] == index
 
 
 def _hash(data: bytes) -> bytes:
@@ -62,7 +64,7 @@ def _hash(data: bytes) -> bytes:
 def _derive(chain: bytes, data: bytes, count: int) -> list[bytes]:
     """Derives `count` keys (HKDF with BLAKE2s, the KDF of the paper)."""
     secret = hmac.digest(chain, data, "blake2s")
-    found: list[bytes] = []
+    keys: list[bytes] = []
     for number in range(1, count + 1):
-        found.append(hmac.digest(secret, (found[-1] if found else b"") + bytes([number]), "blake2s"))
-    return found
+        keys.append(hmac.digest(secret, (keys[-1] if keys else b"") + bytes([number]), "blake2s"))
+    return keys

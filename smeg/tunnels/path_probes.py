@@ -12,6 +12,7 @@ So a path on which only small packets arrive is not used.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import blake2s
 from math import inf
@@ -24,35 +25,37 @@ from smeg.tunnels.relaying import LEAST_DATA_BYTES
 
 MAGIC = b"\xcasmg"
 """The first octets of each packet. WireGuard drops packets that begin with them."""
-_ASK, _ANSWER = b"?", b"!"
-_NONCE_BYTES, _SIGNATURE_BYTES = 8, 16
-"""random octets, and octets of the signature."""
+_ASK = b"?"
+_ANSWER = b"!"
+_NONCE_BYTES = 8
+_SIGNATURE_BYTES = 16
 _PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - len(_ASK) - _NONCE_BYTES - _SIGNATURE_BYTES)
-EVERY, SLOWER, LONGEST = 0.25, 8, 60.0
-"""Seconds between two attempts at first. Later they are a part of the time since the first attempt, and the longest
-pause."""
-
-MAX_OBSERVED, MAX_NONCES = 4, 8
-"""endpoints of one member that are learned from its own attempts, and the latest attempts whose answers count."""
+FIRST_INTERVAL = 0.25
+"""Seconds between two probes at first."""
+INTERVAL_SHARE = 1 / 8
+"""Later the interval is this share of the time since the first probe."""
+LONGEST_INTERVAL = 60.0
+MAX_OBSERVED = 4
+"""The most endpoints of one member that are learned from its own probes."""
+MAX_NONCES = 8
+"""Only the answers to so many latest probes count."""
 
 
 @dataclass(slots=True)
 class _ProbedMember:
     endpoints: tuple[Endpoint, ...]
     send_key: bytes
-    """The key for packets to the member."""
     receive_key: bytes
-    """The key for packets from the member."""
     since: float
-    at: float
+    next_at: float
     observed: tuple[Endpoint, ...] = ()
-    """Endpoints from which the member's own attempts came. Some NATs use another port for each destination."""
+    """Endpoints from which the member's own probes came. Some NATs use another port for each destination."""
     nonces: tuple[bytes, ...] = ()
-    """The random octets of the latest attempts."""
+    """The random octets of the latest probes."""
 
 
 class PathProbes:
-    """The attempts of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
+    """The probes of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: Secret, entropy: Entropy) -> None:
         self._own = own
@@ -63,54 +66,50 @@ class PathProbes:
         """The members that have answered, and the endpoint of each."""
 
     def set_members(self, members: Mapping[bytes, tuple[Endpoint, ...]], now: float) -> None:
-        """Try these endpoints, and forget all other members."""
+        """Probe these endpoints, and forget all other members."""
         before, self._members = self._members, {}
         for member, endpoints in members.items():
-            known = before.get(member)
-            if known is None or known.endpoints != endpoints:
-                try:
-                    to, by = (known.send_key, known.receive_key) if known is not None else self._shared(member)
-                except RemoteError:
-                    # WireGuard makes no tunnel with such a key, either.
-                    continue
-                known = _ProbedMember(endpoints, to, by, now, now)
-            self._members[member] = known
+            if member in before and before[member].endpoints == endpoints:
+                self._members[member] = before[member]
+                continue
+            # A key that gives no shared secret is skipped. WireGuard makes no tunnel with it, either.
+            with suppress(RemoteError):
+                send_key = possession(self._own, member, MAGIC + member)
+                receive_key = possession(self._own, member, MAGIC + self._public)
+                self._members[member] = _ProbedMember(endpoints, send_key, receive_key, now, now)
         self.answered = {member: endpoint for member, endpoint in self.answered.items() if member in self._members}
 
     def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
-        found = []
+        probes = []
         for member, target in self._members.items():
-            if member in self.answered or now < target.at:
+            if member in self.answered or now < target.next_at:
                 continue
-            target.at = now + min(max(EVERY, (now - target.since) / SLOWER), LONGEST)
+            target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
             target.nonces = (*target.nonces, self._entropy(_NONCE_BYTES))[-MAX_NONCES:]
             packet = self._sign(_ASK + target.nonces[-1] + _PADDING, target.send_key)
-            found += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
-        return found
+            probes += [(packet, endpoint) for endpoint in dict.fromkeys((*target.endpoints, *target.observed))]
+        return probes
 
     def receive(self, packet: bytes, source: Endpoint) -> bytes | None:
-        """Take in a packet. Returns the answer to it, if it needs one."""
+        """Handle a packet. Returns the answer to it, if it needs one."""
         content = packet[len(MAGIC) : -_SIGNATURE_BYTES]
         for member, target in self._members.items():
             if packet == self._sign(content, target.receive_key):
                 if content[:1] == _ASK:
                     if source not in target.observed:
-                        target.observed, target.at = (*target.observed, source)[-MAX_OBSERVED:], target.since
+                        target.observed = (*target.observed, source)[-MAX_OBSERVED:]
+                        # Probe the new endpoint at once.
+                        target.next_at = target.since
                     return self._sign(_ANSWER + content[1:], target.send_key)
                 if content[1 : 1 + _NONCE_BYTES] in target.nonces:
                     self.answered.setdefault(member, source)
         return None
 
     def next_poll(self) -> float:
-        waiting = (target.at for member, target in self._members.items() if member not in self.answered)
+        """When the next probe is due. Probes are sent with a poll, which also reports their answers."""
+        waiting = (target.next_at for member, target in self._members.items() if member not in self.answered)
         return min(waiting, default=inf)
-
-    def _shared(self, member: bytes) -> tuple[bytes, bytes]:
-        """The keys that only the two ends have: for packets to the member, and for packets from it. Raises
-        `RemoteError`."""
-        to, by = (possession(self._own, member, MAGIC + receiver) for receiver in (member, self._public))
-        return to, by
 
     @staticmethod
     def _sign(content: bytes, key: bytes) -> bytes:

@@ -1,6 +1,6 @@
 """Finds the largest packet that gets through to one member.
 
-Some links take smaller packets than both ends believe, and report nothing to the sender. Then small packets arrive, but
+Some links have a smaller MTU than both ends assume, and report nothing to the sender. Then small packets arrive, but
 every download hangs. So packets of known sizes are sent, and the largest one that is answered counts, as in RFC 8899
 (packetization layer path MTU discovery).
 
@@ -11,8 +11,10 @@ from __future__ import annotations
 
 from math import inf
 
+from smeg.schedule import Schedule
+
 MIN_MTU = 1280
-"""Bytes that every link for IPv6 takes, so no interface can have a smaller MTU."""
+"""The smallest MTU that IPv6 allows."""
 SMALL = 64
 """Bytes of a packet that gets through on every path that works."""
 STEP = 20
@@ -29,43 +31,43 @@ RAISE_INTERVAL = 600.0
 
 
 class PathSize:
-    """Times are monotonic seconds."""
+    """The search for one member. Times are monotonic seconds."""
 
-    def __init__(self, most: int) -> None:
-        self.size = most
+    def __init__(self, mtu: int) -> None:
+        self.size = mtu
         """The largest packet that gets through, in bytes. `SMALL` if the path is too narrow for a tunnel."""
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
-        self._mtu = most
-        self._at = -inf
+        self._mtu = mtu
+        self._next_step_at = -inf
         """When to send the next packets or, after sending, when to evaluate the answers."""
         self._sent_at: float | None = None
         """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
-        self._missed = 0
-        """How many times in a row packets of the current size were not answered."""
-        self._raises_at = inf
-
-    def next_deadline(self) -> float:
-        return self._at
+        self._misses = 0
+        """How many times in a row packets of the current size were not answered. After a miss, all sizes are tried."""
+        self._raise_at = inf
 
     def restart(self) -> None:
         """Measure again, because the path is used again or has changed."""
-        self._at, self._sent_at, self._missed = -inf, None, int(self.size < self._mtu)
+        self._next_step_at = -inf
+        self._sent_at = None
+        self._misses = 1 if self.size < self._mtu else 0
         self.size = max(self.size, MIN_MTU)
 
-    def due(self, now: float) -> list[int]:
+    def due(self, schedule: Schedule) -> list[int]:
         """The sizes of the packets to send now."""
-        if now < self._at:
-            return []
-        if self._sent_at is not None:
+        now = schedule.now
+        if self._sent_at is not None and schedule.is_due(self._next_step_at):
             self._evaluate(now)
-        if now < self._at:
+        if not schedule.is_due(self._next_step_at):
             return []
-        self._sent_at, self._at = now, now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
+        self._sent_at = now
+        self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
-        search = self._missed or now >= self._raises_at
-        return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL] if search else [self.size]
+        if self._misses or now >= self._raise_at:
+            return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL]
+        return [self.size]
 
     def answered(self, size: int, sent_at: float) -> None:
         """A small packet counts only if it was sent after the large ones. Otherwise they may just be late, as when an
@@ -74,16 +76,22 @@ class PathSize:
             self._answered.add(size)
 
     def _evaluate(self, now: float) -> None:
-        self._sent_at, best = None, max(self._answered, default=0)
-        retries = CONGESTED_RETRIES if self.round_trip > ANSWER_TIMEOUT else 1 if best >= MIN_MTU else 2
-        if best < self.size and self._missed < retries:
-            # A few packets may be lost by chance. Next time all sizes are tried.
-            self._missed += 1
+        self._sent_at = None
+        largest = max(self._answered, default=0)
+        if largest < self.size and self._misses < self._retries(largest):
+            self._misses += 1
             return
-        self._missed, self._at = 0, now + CHECK_INTERVAL
-        if best == 0:
+        self._misses = 0
+        self._next_step_at = now + CHECK_INTERVAL
+        if largest == 0:
             # Not even a small packet was answered, so the size is not the reason.
             return
-        if best != self.size or now >= self._raises_at:
-            self._raises_at = now + RAISE_INTERVAL if best < self._mtu else inf
-        self.size = best
+        if largest != self.size or now >= self._raise_at:
+            self._raise_at = now + RAISE_INTERVAL if largest < self._mtu else inf
+        self.size = largest
+
+    def _retries(self, largest: int) -> int:
+        """Packets may be lost by chance. A result that would move the tunnel to TCP is checked once more."""
+        if self.round_trip > ANSWER_TIMEOUT:
+            return CONGESTED_RETRIES
+        return 1 if largest >= MIN_MTU else 2

@@ -1,6 +1,6 @@
 """Passes on the packets of WireGuard tunnels between other members, without being able to read them.
 
-The packets arrive at WireGuard's own port, and tell for whom they are. The first packet of a handshake has a checksum
+The packets arrive at WireGuard's own port, and show their receiver. The first packet of a handshake has a checksum
 that is keyed with the receiver's public key. All others have a number that the receiver has chosen in its own handshake
 packet. So a relay needs no keys, and nobody has to ask before using it. It learns the members' endpoints from its own
 tunnels with them.
@@ -19,11 +19,13 @@ from hashlib import blake2s
 
 from smeg.allowance import Allowances
 from smeg.documents.endpoints import Endpoint
-from smeg.model.device import PeerStats
+from smeg.model.device import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))
 """The first four octets of each kind of packet."""
-INITIATION_BYTES, RESPONSE_BYTES, COOKIE_BYTES, LEAST_DATA_BYTES = 148, 92, 64, 32
+RESPONSE_BYTES = 92
+COOKIE_BYTES = 64
+LEAST_DATA_BYTES = 32
 _LABEL_MAC1 = b"mac1----"
 RESPONSE_TIMEOUT = 5.0
 """Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
@@ -32,11 +34,12 @@ CROSSING_WINDOW = 1.0
 other."""
 FORMER_RELAY_GRACE = 10.0
 """Seconds for which a member may go on sending to its former relay. The members do not all change it at once."""
-RELAYED_SESSION_LIFETIME = 185.0
-"""Seconds after a handshake for which its session may be used (REJECT_AFTER_TIME of WireGuard), and a little more."""
-RATE, AT_ONCE, SENDERS = 20.0, 200.0, 4096
-"""handshakes that one neighbour may begin per second, those that it may begin at once, and the number of neighbours
-that are remembered."""
+RELAYED_SESSION_LIFETIME = SESSION_LIFETIME + RESPONSE_TIMEOUT
+HANDSHAKE_RATE = 20.0
+"""The handshakes that one neighbour may begin per second."""
+HANDSHAKE_BURST = 200.0
+MAX_SENDERS = 4096
+"""The most neighbours whose rate is tracked."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,14 +93,15 @@ class RelayTable:
         self._next_hops: dict[bytes, bytes] = {}
         """Member → the neighbour that gets the packets to it."""
         self._initiations: dict[tuple[bytes, bytes], _Initiation] = {}
-        """The handshakes that were not answered yet, by the neighbour that was asked and the session number."""
+        """The handshakes that were not answered yet, by the neighbour that got the initiation, and the session
+        number."""
         self._sessions: dict[tuple[bytes, bytes], _Session] = {}
         """By the neighbour that sends, and the session number."""
-        self._allowances = Allowances(RATE, AT_ONCE, None, SENDERS)
+        self._allowances = Allowances(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
-        """Take in the endpoints of all peers of the interface. Those of `relayed` peers belong to other relays. If one
-        of them was a neighbour until now, it may still send its packets here for a moment."""
+        """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
+        relay. If such a peer was a neighbour until now, it may still send its packets here for a moment."""
         gone = {key: address for key, address in self._direct.items() if key in relayed and key in tunnels}
         self._former = {key: former for key, former in self._former.items() if key in relayed and now < former[1]}
         self._former |= {key: (address, now + FORMER_RELAY_GRACE) for key, address in gone.items()}
@@ -120,12 +124,12 @@ class RelayTable:
         """Whether a neighbour has this endpoint."""
         return source in self._neighbours
 
-    def pass_on(self, packet: bytes, source: Endpoint, now: float) -> list[Endpoint]:
-        """The endpoints to which this packet has to be sent on. There are none if it is for this host's own WireGuard,
-        or if one of its ends is not a member."""
+    def pass_on(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
+        """The endpoint to which this packet has to be sent on. None if it is for this host's own WireGuard, or if one
+        of its ends is not a member."""
         sender, kind = self._neighbours.get(source), packet[:4]
         if sender is None:
-            return []
+            return None
         if kind == DATA and len(packet) >= LEAST_DATA_BYTES:
             return self._pass_data(packet, sender)
         if kind == INITIATION and len(packet) == INITIATION_BYTES:
@@ -135,36 +139,33 @@ class RelayTable:
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A busy host answers with it to either packet of a handshake.
             initiation = self._initiations.get((sender, packet[4:8]))
-            return self._at(initiation.neighbour) if initiation is not None else self._pass_data(packet, sender)
-        return []
+            return self._endpoints.get(initiation.neighbour) if initiation else self._pass_data(packet, sender)
+        return None
 
-    def _pass_data(self, packet: bytes, sender: bytes) -> list[Endpoint]:
+    def _pass_data(self, packet: bytes, sender: bytes) -> Endpoint | None:
         session = self._sessions.get((sender, packet[4:8]))
-        return self._at(session.to) if session is not None else []
+        return self._endpoints.get(session.to) if session is not None else None
 
-    def _at(self, neighbour: bytes) -> list[Endpoint]:
-        return [self._endpoints[neighbour]] if neighbour in self._endpoints else []
-
-    def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
+    def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         if _has_mac(packet, self._own) or not self._allowances.take(sender, now):
-            return []
+            return None
         member = self._receiver(packet)
         if member is None:
-            return []
-        self._forget_old(now)
+            return None
+        self._expire(now)
         neighbour = self._next_hops[member]
-        asked = neighbour, packet[4:8]
-        # A packet that comes again goes in a circle of relays that disagree about the path. A copied number would end
+        request = neighbour, packet[4:8]
+        # A packet that comes again is in a loop of relays that disagree about the path. A copied number would end
         # the session or the initiation that has it.
         if (
             neighbour == sender
-            or asked in self._initiations
-            or asked in self._sessions
+            or request in self._initiations
+            or request in self._sessions
             or self._crosses(member, sender, now)
         ):
-            return []
-        self._initiations[asked] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
-        return self._at(neighbour)
+            return None
+        self._initiations[request] = _Initiation(sender, member, now, now + CROSSING_WINDOW)
+        return self._endpoints.get(neighbour)
 
     def _receiver(self, packet: bytes) -> bytes | None:
         """The member to which an initiation or a response is addressed."""
@@ -179,20 +180,20 @@ class RelayTable:
             for initiation in self._initiations.values()
         )
 
-    def _pass_response(self, packet: bytes, sender: bytes, now: float) -> list[Endpoint]:
-        number, asked = packet[4:8], (sender, packet[8:12])
-        initiation = self._initiations.get(asked)
+    def _pass_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        number, request = packet[4:8], (sender, packet[8:12])
+        initiation = self._initiations.get(request)
         if initiation is None or (initiation.neighbour, number) in self._sessions:
-            return []
-        del self._initiations[asked]
+            return None
+        del self._initiations[request]
         for earlier in self._initiations.values():
             if (earlier.member, earlier.neighbour) == (initiation.member, initiation.neighbour):
                 earlier.blocks_until = now
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
         ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
-        self._sessions[asked] = _Session(initiation.neighbour, ends, now + RELAYED_SESSION_LIFETIME)
+        self._sessions[request] = _Session(initiation.neighbour, ends, now + RELAYED_SESSION_LIFETIME)
         self._sessions[initiation.neighbour, number] = _Session(sender, ends, now + RELAYED_SESSION_LIFETIME)
-        return self._at(initiation.neighbour)
+        return self._endpoints.get(initiation.neighbour)
 
     def resume(self, flows: Iterable[Flow], now: float) -> None:
         """Go on with the sessions that an earlier daemon has left to the kernel."""
@@ -202,14 +203,14 @@ class RelayTable:
                 number = flow.session.to_bytes(4, "little")
                 self._sessions[sender, number] = _Session(to, frozenset({sender, to}), now + RELAYED_SESSION_LIFETIME)
 
-    def _forget_old(self, now: float) -> None:
+    def _expire(self, now: float) -> None:
         self._sessions = {key: session for key, session in self._sessions.items() if now < session.until}
         self._initiations = {
             key: initiation for key, initiation in self._initiations.items() if now < initiation.at + RESPONSE_TIMEOUT
         }
 
     def end(self, one: bytes, other: bytes) -> None:
-        """The packets between two members take another path from now on. What still comes is dropped, because
+        """The packets between two members take another path from now on. Later packets are dropped, because
         WireGuard would answer to where the last packet came from."""
         ends = frozenset({one, other})
         self._sessions = {key: session for key, session in self._sessions.items() if session.ends != ends}
@@ -237,6 +238,6 @@ def mac_key(public: bytes) -> bytes:
     return blake2s(_LABEL_MAC1 + public).digest()
 
 
-def checksum(signed: bytes, by: bytes) -> bytes:
+def checksum(signed: bytes, key: bytes) -> bytes:
     """`mac1` of a packet."""
-    return blake2s(signed, key=by, digest_size=16).digest()
+    return blake2s(signed, key=key, digest_size=16).digest()

@@ -1,4 +1,8 @@
-"""Shares WireGuard's UDP port with WireGuard: relays packets between other members, and sends and answers probes."""
+"""Uses WireGuard's UDP port beside WireGuard: relays packets between other members, and sends and answers probes.
+
+`relaying.py` decides where a packet goes. The daemon passes on each handshake and the first data of its session. Then
+it hands the session to the kernel (`smeg/edges/wireguard/relay_offload.py`).
+"""
 
 from __future__ import annotations
 
@@ -9,16 +13,21 @@ from math import inf
 from smeg.device.descriptors import Watch
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
+from smeg.schedule import Schedule
 from smeg.tunnels.path_probes import MAGIC, PathProbes
 from smeg.tunnels.relaying import COOKIE, DATA, RESPONSE, Flow, RelayTable
 from smeg.tunnels.underlay import WireGuardPort
 
-READ_AGAIN, READ_SOON = 1.0, 0.05
-"""Seconds after which the endpoints of members are read again when a handshake is to be passed on, and when a packet
-comes from an unknown endpoint."""
-OFFLOAD_DELAY, PAUSE_FACTOR = 0.3, 20.0
-"""Seconds from a new session until the kernel is told, and the pause after that, as a multiple of the time it took."""
-MOST_ANSWERS = 64
+REFRESH_FOR_HANDSHAKE = 1.0
+"""Seconds after which the endpoints of the peers are read again when a handshake is to be passed on."""
+REFRESH_FOR_STRANGER = 0.05
+"""The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
+OFFLOAD_DELAY = 0.3
+"""Seconds from a new session until it is handed to the kernel, which passes on its data even while the daemon is
+down."""
+PAUSE_FACTOR = 20.0
+"""The pause after that, as a multiple of the time that it took."""
+MAX_ANSWERS = 64
 
 
 class SharedPort:
@@ -27,80 +36,89 @@ class SharedPort:
         own: bytes,
         probes: PathProbes,
         watch: Watch,
-        tunnels: Callable[[], Mapping[bytes, PeerStats] | None],
+        read_stats: Callable[[], Mapping[bytes, PeerStats]],
         clock: Callable[[], float],
     ) -> None:
-        """`own`: the public key of the interface. `tunnels` reads the state of all its peers. `clock`: monotonic
-        seconds."""
+        """`own`: the public key of the interface. `clock` gives monotonic seconds."""
         self._table = RelayTable(own)
         self._probes = probes
         self._watch = watch
-        self._read_stats = tunnels
+        self._read_stats = read_stats
         self._clock = clock
         self._port: WireGuardPort | None = None
         self._relayed: frozenset[bytes] = frozenset()
-        self._read_at = -inf
+        self._refreshed_at = -inf
         self._sessions: frozenset[int] = frozenset()
-        self._offload_at: float | None = None
-        """When to tell the kernel about new sessions. It goes on passing on their packets while the daemon is down."""
+        """The session numbers whose data packets the port receives."""
         self._flows: frozenset[Flow] = frozenset()
         """The packets that the kernel passes on."""
+        self._offload_at = inf
         self._paused_until = -inf
-        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MOST_ANSWERS)
+        self._answers: deque[tuple[Endpoint, bytes]] = deque(maxlen=MAX_ANSWERS)
 
     @property
-    def can_pass_on(self) -> bool:
-        """Whether this host can pass on packets between other members."""
+    def is_usable(self) -> bool:
+        """Whether this process can send and receive on the port. Otherwise it can neither relay nor probe."""
         return self._port is not None and self._port.opened
 
     def opened(self, port: WireGuardPort) -> None:
         """The interface has this port."""
-        self.forget()
+        self.stop_relaying()
         self._port = port
         self._flows = frozenset(port.offloaded_flows())
         if self._flows:
-            self._table.set_endpoints(self._read_stats() or {}, (), self._clock())
+            self._table.set_endpoints(self._read_stats(), (), self._clock())
             self._table.resume(self._flows, self._clock())
         self._sessions = frozenset()
         self._update_filter(port)
         self._watch(port.descriptors)
 
-    def planned(self, relayed: Collection[bytes]) -> None:
-        """The interface has new peers. Packets to `relayed` ones take other relays."""
+    def set_relayed(self, relayed: Collection[bytes]) -> None:
+        """A plan was applied. This node reaches these peers through other relays."""
         self._relayed = frozenset(relayed)
-        self._read_at = -inf
+        self._refreshed_at = -inf
 
     def receive(self, now: float) -> bool:
-        """Take in the packets that have arrived. Returns whether a direct path was found."""
-        port, before = self._port, len(self._probes.answered)
+        """Handle the packets that have arrived. Returns whether a direct path was found."""
+        port = self._port
         if port is None:
             return False
+        answered_before = len(self._probes.answered)
         for source, packet in port.received():
-            if packet[: len(MAGIC)] == MAGIC:
-                answer = self._probes.receive(packet, source)
-                if answer is not None:
-                    port.send(answer, source)
-                continue
-            # The data of a session may come from a new endpoint, because a NAT has changed the port.
-            known = self._table.knows(source)
-            if not (known and packet[:4] == DATA) and now - self._read_at >= (READ_AGAIN if known else READ_SOON):
-                self._table.set_endpoints(self._read_stats() or {}, self._relayed, now)
-                self._read_at = now
-                if self._flows:
-                    self._offload(port)
-            endpoints = self._table.pass_on(packet, source, now)
-            if not endpoints and packet[:4] in (RESPONSE, COOKIE):
-                self._answers.append((source, packet))
-            if endpoints and packet[:4] != DATA:
+            if not packet.startswith(MAGIC):
+                self._relay(port, source, packet, now)
+            elif (answer := self._probes.receive(packet, source)) is not None:
+                port.send(answer, source)
+        return len(self._probes.answered) > answered_before
+
+    def _relay(self, port: WireGuardPort, source: Endpoint, packet: bytes, now: float) -> None:
+        kind = packet[:4]
+        if not self._table.knows(source):
+            self._refresh_endpoints(port, REFRESH_FOR_STRANGER, now)
+        elif kind != DATA:
+            self._refresh_endpoints(port, REFRESH_FOR_HANDSHAKE, now)
+        endpoint = self._table.pass_on(packet, source, now)
+        if endpoint is not None:
+            if kind != DATA:
                 self._update_filter(port)
-            for endpoint in endpoints:
-                port.send(packet, endpoint)
-        if self._offload_at is not None and now >= self._offload_at:
-            began, self._offload_at = self._clock(), None
-            self._offload(port)
+            port.send(packet, endpoint)
+        elif kind in (RESPONSE, COOKIE):
+            self._answers.append((source, packet))
+
+    def _refresh_endpoints(self, port: WireGuardPort, max_age: float, now: float) -> None:
+        if now - self._refreshed_at >= max_age:
+            self._table.set_endpoints(self._read_stats(), self._relayed, now)
+            self._refreshed_at = now
+            if self._flows:
+                self._offload(port)
+
+    def act(self, schedule: Schedule) -> None:
+        if self._port is not None and schedule.is_due(self._offload_at):
+            self._offload_at = inf
+            began = self._clock()
+            self._offload(self._port)
             ended = self._clock()
             self._paused_until = ended + PAUSE_FACTOR * (ended - began)
-        return len(self._probes.answered) > before
 
     def _offload(self, port: WireGuardPort) -> None:
         flows = frozenset(self._table.flows())
@@ -112,7 +130,7 @@ class SharedPort:
         """Receive the data of new sessions, before the ends know that they have one."""
         sessions = self._table.session_numbers()
         if sessions != self._sessions:
-            self._offload_at = self._offload_at or max(self._clock() + OFFLOAD_DELAY, self._paused_until)
+            self._offload_at = min(self._offload_at, max(self._clock() + OFFLOAD_DELAY, self._paused_until))
             self._sessions = sessions
             port.receive_sessions(sessions)
 
@@ -124,9 +142,6 @@ class SharedPort:
             if self._flows:
                 self._offload(self._port)
 
-    def next_poll(self) -> float:
-        return inf if self._offload_at is None else self._offload_at
-
     def take_answers(self) -> list[tuple[Endpoint, bytes]]:
         """The answers to this node's own handshakes since the last call, each with its source."""
         return [self._answers.popleft() for _ in range(len(self._answers))]
@@ -135,14 +150,14 @@ class SharedPort:
         if self._port is not None:
             self._port.send(packet, to)
 
-    def forget(self) -> None:
-        """The interface is gone, or has another port."""
+    def stop_relaying(self) -> None:
+        """Close the port, and remove the rules from the kernel."""
         if self._port is not None:
             self._port.forget()
         self.close()
 
     def close(self) -> None:
-        """The kernel goes on passing on packets."""
+        """Close the port. The kernel goes on passing on packets."""
         if self._port is not None:
             self._watch(())
             self._port.close()

@@ -19,7 +19,7 @@ class WireGuardPort(Protocol):
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """These can be read when packets have arrived."""
+        """The descriptors that become readable when packets have arrived."""
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
         """Receive the data packets with these session numbers, too."""
@@ -31,7 +31,7 @@ class WireGuardPort(Protocol):
         """The packets that the kernel still passes on for an earlier daemon."""
 
     def forget(self) -> None:
-        """Have the kernel pass on nothing any more."""
+        """Remove all offloaded flows from the kernel."""
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         """The packets that have arrived, each with its source."""
@@ -51,7 +51,7 @@ class Underlay(Resolver, Protocol):
         """Some of the addresses in packets that have passed the interface since the last call."""
 
     def traffic_descriptor(self) -> int | None:
-        """A descriptor that can be read as soon as a packet passes the interface. None if this cannot be noticed."""
+        """A descriptor that can be read as soon as a packet passes the interface of `recent_addresses`, or None."""
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
         """Send an echo request of `size` bytes through an interface."""

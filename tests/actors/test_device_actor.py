@@ -13,11 +13,9 @@ from itertools import pairwise
 
 import pytest
 
-from actors.device import CHECK_INTERVAL
 from smeg import messages as m
-from smeg.device.interface import BRIEF_KEEPALIVE
+from smeg.device.interface import BRIEF_KEEPALIVE, RETRY_AFTER
 from smeg.device.plan import difference
-from smeg.device.plan_throttle import KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER, RETRY_AFTER
 from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import Route
@@ -33,6 +31,7 @@ from smeg.model.device import (
 )
 from smeg.model.forwarding import Forwarding, Mode, Setting
 from smeg.model.members import Members
+from smeg.tunnels.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from tests.actors.device_bench import FEW, HERE, HOME, MANY, NAMED, NEW, OTHER, THERE, Bench, beyond, members, warnings
 from tests.builders import older
 

@@ -3,8 +3,6 @@ after a reboot."""
 
 from __future__ import annotations
 
-from ipaddress import IPv6Network
-
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
 from smeg.device.desired_state import View
@@ -22,56 +20,60 @@ OWN, OTHER = HOME.founder("own"), HOME.founder("other", serial=2)
 DEAD, ALIVE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 
 
-def target(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
+def new_planner(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
     ledger = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
         ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
-    behind: tuple[IPv6Network, ...] = ()
-    view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25, behind=behind)
-    made = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
-    made.update(m.HostsReached(HOME.id, 1, gossip))
-    made.update(m.MembersChanged(HOME.id, 1, Members.of(dict(ledger.members.items()))))
-    return made
+    view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25)
+    planner = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
+    planner.handle(m.HostsReached(HOME.id, 1, gossip))
+    planner.handle(m.MembersChanged(HOME.id, 1, Members.of(dict(ledger.members.items()))))
+    return planner
 
 
-def chosen(made: InterfacePlanner) -> Endpoint | None:
-    state = made.state(0.0)
+def chosen(planner: InterfacePlanner) -> Endpoint | None:
+    state = planner.state(0.0)
     assert state is not None
     return state.peers[OTHER.wireguard_key].endpoint
 
 
 def test_an_endpoint_found_by_a_trial_is_tried_first_after_a_reboot() -> None:
-    before = target()
+    before = new_planner()
     assert chosen(before) == DEAD
     trial = Trial(0.0, 0.0, tried={DEAD: 0.0})
-    assert before.try_next({OTHER.wireguard_key: trial}, 1.0) == [OTHER.wireguard_key]
+    assert before.endpoints.try_next({OTHER.wireguard_key: trial}, {}, before.view, 1.0) == [OTHER.wireguard_key]
     seen = {OTHER.wireguard_key: PeerStats(ALIVE, 0.1, 92, 180)}
     worked = before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 1.1)
     assert worked == (ALIVE,)
     assert before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 2.1) == ()
-    assert chosen(target(*worked)) == ALIVE
+    assert chosen(new_planner(*worked)) == ALIVE
 
 
 def test_where_gossip_got_through_wireguard_looks_first() -> None:
-    assert chosen(target(gossip=frozenset({ALIVE.host}))) == ALIVE
+    assert chosen(new_planner(gossip=frozenset({ALIVE.host}))) == ALIVE
 
 
 def test_a_port_of_this_host_that_stands_for_tcp_is_no_endpoint_of_the_member() -> None:
     trial = Trial(0.0, 0.0, tried={DEAD: 0.0, Endpoint("127.0.0.1", 40000): 1.0})
-    assert target().silent({OTHER.wireguard_key: trial}) == {OTHER.key: m.Silence(0.0, (DEAD,))}
+    planner = new_planner()
+    assert planner.endpoints.silences({OTHER.wireguard_key: trial}, (), planner.view) == {
+        OTHER.key: m.Silence(0.0, (DEAD,))
+    }
 
 
 def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None:
-    made, found = target(), Endpoint("192.0.2.9", 51820)
-    assert chosen(made) == DEAD
-    curve = made.view.members[OTHER.key].certified.curve
-    assert made.update(m.MembersFoundAt(HOME.id, 1, {curve: found}))
-    assert chosen(made) == found
+    planner, found = new_planner(), Endpoint("192.0.2.9", 51820)
+    assert chosen(planner) == DEAD
+    curve = planner.view.members[OTHER.key].certified.curve
+    planner.handle(m.MembersFoundAt(HOME.id, 1, {curve: found}))
+    assert planner.is_outdated
+    assert chosen(planner) == found
     # If the member does not answer there, all its other endpoints are tried.
     trial = Trial(0.0, 0.0, tried={found: 0.0})
-    made.try_next({OTHER.wireguard_key: trial}, 1.0)
-    assert chosen(made) == DEAD
-    assert not made.update(m.MembersFoundAt(HOME.id, 1, {curve: found})), "this is no news"
+    planner.endpoints.try_next({OTHER.wireguard_key: trial}, {}, planner.view, 1.0)
+    assert chosen(planner) == DEAD
+    planner.handle(m.MembersFoundAt(HOME.id, 1, {curve: found}))
+    assert not planner.is_outdated, "nothing has changed"
 
 
 def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
@@ -80,8 +82,8 @@ def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients()
     ledger = NodeLedger(HOME.id)
     for node in (own, client, OTHER):
         ledger.take(node.documents())
-    made = InterfacePlanner(
+    planner = InterfacePlanner(
         View(HOME.id, own.key, ledger.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
-    made.update(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
-    assert made.view.silent == {OTHER.key}
+    planner.handle(m.TunnelsSeen(HOME.id, 1, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
+    assert planner.view.silent_peers == {OTHER.key}

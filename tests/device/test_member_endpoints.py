@@ -65,14 +65,14 @@ class Reached:
     def at(self) -> Endpoint | None:
         return self.endpoints.of([self.member], self.view, 0.0)[0]
 
-    def look_again(self) -> bool:
+    def choose_again(self) -> bool:
         return self.endpoints.choose_again([self.member.certified.wireguard], self.view, 0.0)
 
     def is_kept_open(self) -> bool:
         """Whether WireGuard keeps a NAT mapping to the member open."""
         key = self.member.certified.wireguard
         state = DeviceState(b"", 51820, 1420, True, (), (), {key: WgPeer(key)})
-        return self.endpoints.keep_open(state, self.view).peers[key].keepalive == KEEPALIVE
+        return self.endpoints.with_keepalives(state, self.view).peers[key].keepalive == KEEPALIVE
 
     def answer(self, at: Endpoint) -> tuple[Endpoint, ...]:
         """The member answers at this endpoint. Returns the endpoints to remember, if they have changed."""
@@ -89,14 +89,14 @@ def test_the_underlay_is_asked_once_until_the_member_publishes_other_endpoints()
     assert reached.at() == THERE
 
 
-def test_a_change_of_the_underlay_counts_after_the_next_look() -> None:
+def test_a_change_of_the_underlay_counts_after_the_next_check() -> None:
     underlay = Underlay(HERE)
     reached = Reached(underlay, HERE, THERE)
     assert reached.at() == HERE
-    assert not reached.look_again()
+    assert not reached.choose_again()
     underlay.reached = (THERE,)
     assert reached.at() == HERE
-    assert reached.look_again()
+    assert reached.choose_again()
     assert reached.at() == THERE
 
 
@@ -104,22 +104,22 @@ def test_the_only_address_of_a_member_is_not_looked_up_again_but_a_name_is() -> 
     underlay = Underlay(HERE, THERE)
     reached = Reached(underlay, THERE)
     assert reached.at() == THERE
-    assert not reached.look_again()
+    assert not reached.choose_again()
     assert underlay.asked == [(THERE,)]
     underlay.leads[NAMED] = HERE
     reached.publish(NAMED)
     assert reached.at() == HERE
     underlay.leads[NAMED] = THERE
-    assert reached.look_again()
+    assert reached.choose_again()
     assert reached.at() == THERE
 
 
 def test_a_member_that_answered_before_a_restart_keeps_its_endpoint_until_it_publishes_others() -> None:
     underlay = Underlay(HERE, THERE)
     reached = Reached(underlay, HERE, THERE)
-    reached.endpoints.take_over({reached.member.certified.wireguard: THERE})
+    reached.endpoints.adopt({reached.member.certified.wireguard: THERE})
     assert reached.at() == THERE
-    assert not reached.look_again()
+    assert not reached.choose_again()
     assert reached.at() == THERE
     assert underlay.asked == []
     assert not reached.is_kept_open()

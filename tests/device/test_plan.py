@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.device.interface_model import InterfaceModel, simulate
+from smeg.device.interface_model import InterfaceModel
 from smeg.device.plan import batches, difference, plan
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
@@ -70,6 +70,12 @@ def states(draw: st.DrawFn) -> DeviceState:
         own_routes=draw(routes),
         fwmark=draw(st.sampled_from([0, MARK])),
     )
+
+
+def simulate(before: DeviceState, operations: tuple[Operation, ...]) -> DeviceState:
+    model = InterfaceModel(before)
+    model.apply(operations)
+    return model.state()
 
 
 def state(peers: Mapping[bytes, WgPeer] | None = None, routes: tuple[IPv6Network, ...] = ()) -> DeviceState:

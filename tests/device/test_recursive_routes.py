@@ -54,5 +54,5 @@ def test_names_and_ipv4_addresses_are_in_no_prefix() -> None:
 def test_an_endpoint_inside_the_mesh_is_left_out() -> None:
     overlay = IPv6Network("fd00:1::/64")
     good = (Endpoint("fd00::1", 1), Endpoint("192.0.2.1", 1), Endpoint("host.example", 1))
-    assert outside(good, overlay) is good
+    assert outside(good, overlay) == good
     assert outside((Endpoint("fd00:1::5", 1), *good), overlay) == good

@@ -9,12 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import desired_state
-from smeg.device.route_sizes import ipv4_partners, leading_to, route_sizes
+from smeg.device.route_sizes import route_sizes
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model import ipv4
 from smeg.model.device import Table
+from smeg.tunnels.traffic import members_at, next_hops_to
 from tests.builders import QUICK
 from tests.device.test_inherited_paths import view_of
 from tests.device.test_relays import everybody, nowhere, peers
@@ -64,7 +65,7 @@ def test_an_address_outside_belongs_to_the_member_with_the_longest_prefix(
     address = IPv6Address(0x2001_0DB8 << 96 | low)
     holding = [route for route in (*own, *forwarded) if address in route.prefix]
     expected = {max(holding, key=lambda route: route.prefix.prefixlen).via} if holding else set()
-    assert leading_to([address], view) == expected
+    assert next_hops_to([address], view) == expected
 
 
 def test_ipv4_traffic_counts_for_the_member_with_the_address_or_the_shared_network() -> None:
@@ -72,4 +73,4 @@ def test_ipv4_traffic_counts_for_the_member_with_the_address_or_the_shared_netwo
     vias = {"10.7.0.9/32": owner, "192.168.1.0/24": sharing, "0.0.0.0/0": exit_}
     view = replace(view_of(OWN), ipv4=tuple(Route(ipv4.read(prefix), via) for prefix, via in vias.items()))
     for address, expected in (("10.7.0.9", {owner}), ("192.168.1.20", {sharing}), ("10.7.0.1", set())):
-        assert ipv4_partners([IPv6Address(f"::ffff:{address}")], view) == expected
+        assert members_at([IPv6Address(f"::ffff:{address}")], view) == expected

@@ -32,7 +32,7 @@ class Tunnel:
     """A device with one peer. Only some endpoints of the peer answer."""
 
     answering: set[Endpoint]
-    trials: EndpointTrials = field(default_factory=lambda: EndpointTrials(OWN))
+    trials: EndpointTrials = field(default_factory=lambda: EndpointTrials(OWN, Slack()))
     now: float = 0.0
     shaken_at: float | None = None
     received: int = 0
@@ -45,7 +45,7 @@ class Tunnel:
         self.shaken_at = self.now if endpoint in self.answering else None
 
     def run(self, seconds: float, sends: bool = False, answered: bool = True) -> None:
-        """Look whenever a look is due, and at least every 5 s."""
+        """Poll whenever a poll is due, and at least every 5 s."""
         end = self.now + seconds
         while True:
             self.now = min(self.trials.next_poll(), self.now + 5.0, end)
@@ -54,7 +54,7 @@ class Tunnel:
             age = self.now - self.shaken_at if self.shaken_at is not None else None
             self.trials.update({PEER: PeerStats(self.made[-1][1], age, self.received, self.sent)}, self.now)
             for key in self.trials.due(self.now):
-                endpoint = self.trials.open[key].choose(PLACES, self.now)
+                endpoint = self.trials.pending[key].choose(PLACES, self.now)
                 if endpoint is not None:
                     self.make(endpoint)
             if self.now >= end:
@@ -74,7 +74,7 @@ def test_an_endpoint_that_answers_is_found_by_the_first_round(answering: set[End
     tunnel = new(answering)
     tunnel.run(FIRST_TIMEOUT + len(PLACES) * ATTEMPT_TIMEOUT)
     assert tunnel.made[-1][1] in answering
-    assert not tunnel.trials.open
+    assert not tunnel.trials.pending
     before = len(tunnel.made)
     tunnel.run(600.0, sends=True)
     assert len(tunnel.made) == before, "it answers"
@@ -85,10 +85,10 @@ def test_where_nothing_answers_the_rounds_become_rare_and_never_end() -> None:
     tunnel.run(3600.0)
     last = [at for at, _ in tunnel.made if at > 3600.0 - 2 * LONGEST_PAUSE]
     assert len(PLACES) <= len(last) <= 3 * len(PLACES)
-    assert tunnel.trials.open[PEER].is_silent
+    assert tunnel.trials.pending[PEER].is_silent
     tunnel.answering = {PLACES[3]}
     tunnel.run(LONGEST_PAUSE + 6 * ATTEMPT_TIMEOUT)
-    assert not tunnel.trials.open
+    assert not tunnel.trials.pending
 
 
 def test_a_tunnel_that_falls_silent_is_tried_elsewhere_and_traffic_in_one_direction_is_not_for_long() -> None:
@@ -122,13 +122,13 @@ def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second
     slack.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN)
     trials = EndpointTrials(b"c" * 32 if second else OWN, slack)
     trials.begin({PEER: PLACES[0]}, 0.0)
-    assert trials.due(ATTEMPT_TIMEOUT + seconds) == []
+    assert trials.due(ATTEMPT_TIMEOUT + seconds) == {}
     # The handshake was answered in time. From now on, each packet is answered with the same delay.
     for tenth in range(1, 200):
         now = ATTEMPT_TIMEOUT + seconds + tenth / 10
         received = max(0, tenth - round(10 * seconds)) * 1000
         trials.update({PEER: PeerStats(PLACES[0], tenth / 10, received, tenth * 1000)}, now)
-        assert trials.due(now) == []
+        assert trials.due(now) == {}
 
 
 def test_an_idle_tunnel_wakes_nobody() -> None:
@@ -139,14 +139,14 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
 
 def retries_through_a_relay(own: bytes) -> list[float]:
     """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
-    trials, found = EndpointTrials(own), []
-    trials.keep({PEER: None}, relayed={PEER})
+    trials, found = EndpointTrials(own, Slack()), []
+    trials.set_peers({PEER}, relayed={PEER})
     unanswered = {PEER: PeerStats(PLACES[0], None, 0, 148)}
-    trials.update(unanswered, WAKE_DELAY, talked={PEER})
+    trials.update(unanswered, WAKE_DELAY, used={PEER})
     while (now := trials.next_poll()) < 60.0:
         trials.update(unanswered, now)
         for key in trials.due(now):
-            trials.open[key].retry(now)
+            trials.pending[key].retry(now)
             found.append(round(now, 1))
     return found
 
@@ -169,17 +169,17 @@ def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
 
 
 def test_additional_keepalives_need_no_answer() -> None:
-    trials = EndpointTrials(OWN)
+    trials = EndpointTrials(OWN, Slack())
     for second in range(10):
         trials.update({PEER: PeerStats(PLACES[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
-    assert not trials.open
+    assert not trials.pending
 
 
 def test_a_retry_waits_for_a_handshake_that_the_other_end_has_started() -> None:
-    trials = EndpointTrials(OWN)
-    trials.keep({PEER: None}, relayed={PEER})
-    trials.update({PEER: PeerStats(PLACES[0], None, 0, 148)}, WAKE_DELAY, talked={PEER})
+    trials = EndpointTrials(OWN, Slack())
+    trials.set_peers({PEER}, relayed={PEER})
+    trials.update({PEER: PeerStats(PLACES[0], None, 0, 148)}, WAKE_DELAY, used={PEER})
     trials.update({PEER: PeerStats(PLACES[0], None, 148, 240)}, 1.0)
-    assert trials.due(1.0) == []
+    assert trials.due(1.0) == {}
     trials.update({PEER: PeerStats(PLACES[0], None, 148, 240)}, 1.5)
-    assert trials.due(1.5) == [PEER]
+    assert trials.due(1.5).keys() == {PEER}

@@ -26,7 +26,7 @@ def test_it_ends_by_a_signal_that_it_obeys_and_by_one_that_it_cannot_ignore() ->
 
 def test_a_later_process_with_its_number_is_left_alone() -> None:
     this = OtherProcess.find(os.getpid())
-    former = replace(this, _began="1")
+    former = replace(this, _start_time="1")
     assert this.runs
     assert not former.runs
     assert former.end(signal.SIGKILL, 0)

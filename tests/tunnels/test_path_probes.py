@@ -8,7 +8,7 @@ from random import Random
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.tunnels.path_probes import EVERY, LONGEST, PathProbes
+from smeg.tunnels.path_probes import FIRST_INTERVAL, LONGEST_INTERVAL, PathProbes
 from tests.builders import secret
 
 ONE, OTHER = secret("probes one"), secret("probes other")
@@ -35,7 +35,7 @@ class Pair:
                 answer = self._reached[place].receive(packet, source) if place in self._reached else None
                 if answer is not None and source in self._reached:
                     assert self._reached[source].receive(answer, place) is None
-            now += EVERY
+            now += FIRST_INTERVAL
 
     def found(self) -> list[Endpoint | None]:
         return [self.one.answered.get(x25519_public(OTHER)), self.other.answered.get(x25519_public(ONE))]
@@ -43,7 +43,7 @@ class Pair:
 
 def test_both_ends_find_each_other() -> None:
     pair = Pair()
-    pair.run(EVERY)
+    pair.run(FIRST_INTERVAL)
     assert pair.found() == [THERE, HERE]
     assert pair.one.due(100.0) == []
     assert pair.one.next_poll() == inf
@@ -51,7 +51,7 @@ def test_both_ends_find_each_other() -> None:
 
 def test_a_member_that_comes_from_an_unexpected_port_is_found_there() -> None:
     pair = Pair(UNEXPECTED)
-    pair.run(2 * EVERY)
+    pair.run(2 * FIRST_INTERVAL)
     assert pair.found() == [UNEXPECTED, HERE]
 
 
@@ -91,5 +91,5 @@ def test_attempts_become_rarer_but_never_end() -> None:
         now = probes.next_poll()
     pauses = [round(after - before, 3) for before, after in pairwise(times)]
     assert pauses == sorted(pauses)
-    assert (pauses[0], pauses[-1]) == (EVERY, LONGEST)
+    assert (pauses[0], pauses[-1]) == (FIRST_INTERVAL, LONGEST_INTERVAL)
     assert len(times) < 120

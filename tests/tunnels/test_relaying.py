@@ -12,13 +12,13 @@ from smeg.documents.keys import x25519_public
 from smeg.model.device import PeerStats
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
 from smeg.tunnels.relaying import (
-    AT_ONCE,
     COOKIE,
     CROSSING_WINDOW,
     DATA,
     FORMER_RELAY_GRACE,
+    HANDSHAKE_BURST,
+    HANDSHAKE_RATE,
     INITIATION,
-    RATE,
     RELAYED_SESSION_LIFETIME,
     RESPONSE,
     RESPONSE_TIMEOUT,
@@ -70,28 +70,28 @@ def relay(own=RELAY, through: Mapping = {}, places: Mapping = PLACES) -> RelayTa
 
 def connected(made: RelayTable, now: float = 0.0) -> RelayTable:
     """The relay, after Alice has made a session with Bob. She has the number `ONE`, he has `TWO`."""
-    assert made.pass_on(call(BOB), A, now) == [B]
-    assert made.pass_on(answer(TWO, ONE), B, now) == [A]
+    assert made.pass_on(call(BOB), A, now) == B
+    assert made.pass_on(answer(TWO, ONE), B, now) == A
     return made
 
 
 def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
     made = connected(relay())
     assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
-    assert made.pass_on(data(TWO), A, 1.0) == [B]
-    assert made.pass_on(data(ONE), B, 1.0) == [A]
+    assert made.pass_on(data(TWO), A, 1.0) == B
+    assert made.pass_on(data(ONE), B, 1.0) == A
     assert made.session_numbers() == {ONE, TWO}
 
 
 def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
     made = relay()
     made.pass_on(call(BOB), A, 0.0)
-    assert made.pass_on(cookie(ONE), B, 0.1) == [A]
-    assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == [B]
+    assert made.pass_on(cookie(ONE), B, 0.1) == A
+    assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == B
 
 
 def test_packets_for_the_relay_itself_are_left_to_its_wireguard() -> None:
-    assert relay().pass_on(call(RELAY), A, 0.0) == []
+    assert relay().pass_on(call(RELAY), A, 0.0) is None
 
 
 PACKETS = st.one_of(
@@ -109,16 +109,16 @@ PACKETS = st.one_of(
 @given(PACKETS, st.sampled_from([A, B, C, STRANGER]))
 def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
     made = connected(relay())
-    assert made.pass_on(packet, source, 1.0) == []
+    assert made.pass_on(packet, source, 1.0) is None
     assert made.session_numbers() == {ONE, TWO}
 
 
 def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
     made = connected(relay())
     for packet in (call(BOB, 7), answer(7, ONE), cookie(ONE), data(ONE), data(TWO)):
-        assert made.pass_on(packet, STRANGER, 1.0) == []
+        assert made.pass_on(packet, STRANGER, 1.0) is None
     unknown = secret("a stranger")
-    assert made.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) == []
+    assert made.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) is None
 
 
 def test_a_copied_session_number_cuts_nobody_off() -> None:
@@ -126,23 +126,23 @@ def test_a_copied_session_number_cuts_nobody_off() -> None:
     made.pass_on(call(BOB), A, 0.0)
     # Carol uses Alice's number before Bob has answered her, and when the session exists.
     made.pass_on(call(BOB, by=CAROL), C, 0.0)
-    assert made.pass_on(answer(TWO, ONE), B, 0.0) == [A]
+    assert made.pass_on(answer(TWO, ONE), B, 0.0) == A
     made.pass_on(call(BOB, by=CAROL), C, 0.1)
     made.pass_on(answer(3, ONE), B, 0.1)
     # Alice calls Carol, too, who answers with Bob's number.
-    assert made.pass_on(call(CAROL, 4), A, 0.2) == [C]
+    assert made.pass_on(call(CAROL, 4), A, 0.2) == C
     made.pass_on(answer(TWO, 4), C, 0.2)
-    assert made.pass_on(data(TWO), A, 0.3) == [B]
-    assert made.pass_on(data(ONE), B, 0.3) == [A]
-    assert made.pass_on(data(TWO), C, 0.3) == []
+    assert made.pass_on(data(TWO), A, 0.3) == B
+    assert made.pass_on(data(ONE), B, 0.3) == A
+    assert made.pass_on(data(TWO), C, 0.3) is None
 
 
 def test_of_two_calls_that_cross_only_the_first_arrives() -> None:
     made = relay()
-    assert made.pass_on(call(BOB), A, 0.0) == [B]
-    assert made.pass_on(call(ALICE, 5, BOB), B, 0.1) == []
-    assert made.pass_on(call(CAROL, 6, BOB), B, 0.1) == [C]
-    assert made.pass_on(call(ALICE, 7, BOB), B, CROSSING_WINDOW) == [A], "the first call was in vain"
+    assert made.pass_on(call(BOB), A, 0.0) == B
+    assert made.pass_on(call(ALICE, 5, BOB), B, 0.1) is None
+    assert made.pass_on(call(CAROL, 6, BOB), B, 0.1) == C
+    assert made.pass_on(call(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first call was in vain"
 
 
 def test_a_call_does_not_go_in_a_circle_of_relays_that_disagree() -> None:
@@ -151,9 +151,8 @@ def test_a_call_does_not_go_in_a_circle_of_relays_that_disagree() -> None:
     }
     source, to, hops = A, PLACES[RELAY], []
     while to in relays and len(hops) < 10:
-        found = relays[to].pass_on(call(BOB), source, 0.0)
         hops.append(to)
-        source, to = to, next(iter(found), None)
+        source, to = to, relays[to].pass_on(call(BOB), source, 0.0)
     assert hops == [PLACES[each] for each in (RELAY, SECOND, THIRD, RELAY)]
 
 
@@ -162,20 +161,20 @@ def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
     one, other = PLACES[RELAY], PLACES[SECOND]
     for packet, back in ((call(BOB), False), (answer(TWO, ONE), True), (data(TWO), False), (data(ONE), True)):
         if back:
-            assert second.pass_on(packet, B, 0.0) == [one]
-            assert first.pass_on(packet, other, 0.0) == [A]
+            assert second.pass_on(packet, B, 0.0) == one
+            assert first.pass_on(packet, other, 0.0) == A
         else:
-            assert first.pass_on(packet, A, 0.0) == [other]
-            assert second.pass_on(packet, one, 0.0) == [B]
+            assert first.pass_on(packet, A, 0.0) == other
+            assert second.pass_on(packet, one, 0.0) == B
 
 
 def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
     made, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
     tunnels = {KEYS[each]: PeerStats(place, 1.0, 0, 0) for each, place in {**PLACES, ALICE: moved}.items()}
     made.set_endpoints(tunnels, [], 0.0)
-    assert made.pass_on(data(ONE), B, 1.0) == [moved]
-    assert made.pass_on(data(TWO), moved, 1.0) == [B]
-    assert made.pass_on(data(TWO), A, 1.0) == []
+    assert made.pass_on(data(ONE), B, 1.0) == moved
+    assert made.pass_on(data(TWO), moved, 1.0) == B
+    assert made.pass_on(data(TWO), A, 1.0) is None
 
 
 def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
@@ -192,8 +191,8 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
         assert made.pass_on(packet, source, 0.0)
     made.end(KEYS[BOB], KEYS[ALICE])
     assert made.session_numbers() == {2, 12, 3, 13}
-    assert [made.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [[], [at], [at]]
-    assert [made.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [[], [A], [A]]
+    assert [made.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
+    assert [made.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
     made.end(KEYS[ALICE], KEYS[SECOND])
     assert made.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
     made.end(KEYS[ALICE], KEYS[CAROL])
@@ -202,9 +201,9 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
 
 def test_sessions_and_calls_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
     made = connected(relay())
-    assert made.pass_on(call(CAROL, 5), A, 1.0) == [C]
+    assert made.pass_on(call(CAROL, 5), A, 1.0) == C
     made.pass_on(call(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
-    assert made.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) == []
+    assert made.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
     made.pass_on(call(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
     assert made.session_numbers() == set()
 
@@ -214,10 +213,10 @@ def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
 
     def passed(count: int, now: float, by=ALICE) -> int:
         numbers = range(int(now) * 1000, int(now) * 1000 + count)
-        return sum(len(made.pass_on(call(BOB, number, by), PLACES[by], now)) for number in numbers)
+        return [made.pass_on(call(BOB, number, by), PLACES[by], now) for number in numbers].count(B)
 
-    assert passed(int(AT_ONCE) + 20, 1.0) == AT_ONCE
-    assert passed(2 * int(RATE), 2.0) == RATE
+    assert passed(int(HANDSHAKE_BURST) + 20, 1.0) == HANDSHAKE_BURST
+    assert passed(2 * int(HANDSHAKE_RATE), 2.0) == HANDSHAKE_RATE
     assert passed(1, 3.0, CAROL) == 1
 
 
@@ -225,12 +224,12 @@ def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> N
     made = connected(relay())
     tunnels = {KEYS[each]: PeerStats(PLACES[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
     tunnels[KEYS[ALICE]] = PeerStats(A, 1.0, 0, 0)
-    for now, expected in ((1.0, [A]), (1.0 + FORMER_RELAY_GRACE, [])):
+    for now, expected in ((1.0, A), (1.0 + FORMER_RELAY_GRACE, None)):
         made.set_endpoints(tunnels, [KEYS[BOB]], now)
         assert made.pass_on(data(ONE), B, now) == expected
 
 
 def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
     made = relay()
-    assert made.pass_on(call(BOB, 5), A, 0.0) == [B]
-    assert connected(made, 0.1).pass_on(call(ALICE, 6, BOB), B, 0.2) == [A]
+    assert made.pass_on(call(BOB, 5), A, 0.0) == B
+    assert connected(made, 0.1).pass_on(call(ALICE, 6, BOB), B, 0.2) == A

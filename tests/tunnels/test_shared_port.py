@@ -7,9 +7,10 @@ from random import Random
 
 from smeg.documents.endpoints import Endpoint
 from smeg.model.device import PeerStats
+from smeg.schedule import Schedule
 from smeg.tunnels.path_probes import PathProbes
 from smeg.tunnels.relaying import Flow
-from smeg.tunnels.shared_port import READ_SOON, SharedPort
+from smeg.tunnels.shared_port import REFRESH_FOR_STRANGER, SharedPort
 from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, PLACES, RELAY, TWO, A, B, answer, call, data
 
 MOVED = Endpoint("198.51.100.9", 1024)
@@ -55,12 +56,15 @@ class Bench:
 
     def __init__(self) -> None:
         self.places = {KEYS[each]: PLACES[each] for each in (ALICE, BOB)}
-        probes = PathProbes(RELAY, Random(1).randbytes)
-        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
         self.port = Port()
-        self.relay.opened(self.port)
+        self.start_daemon()
         assert self.passed(0.0, (A, call(BOB)), (B, answer(TWO, ONE))) == [B, A]
         assert self.port.sessions == {ONE, TWO}
+
+    def start_daemon(self) -> None:
+        probes = PathProbes(RELAY, Random(1).randbytes)
+        self.relay = SharedPort(KEYS[RELAY], probes, lambda _: None, self._tunnels, lambda: 0.0)
+        self.relay.opened(self.port)
 
     def _tunnels(self) -> dict[bytes, PeerStats]:
         return {key: PeerStats(place, 1.0, 0, 0) for key, place in self.places.items()}
@@ -69,6 +73,7 @@ class Bench:
         """The endpoints to which these packets were sent on."""
         self.port.arriving, self.port.sent = list(packets), []
         self.relay.receive(now)
+        self.relay.act(Schedule(now))
         return [to for to, _ in self.port.sent]
 
 
@@ -77,7 +82,7 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.passed(1.0, (B, data(ONE)))
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
     bench.places[KEYS[ALICE]] = MOVED
-    assert bench.passed(1.0 + READ_SOON, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
+    assert bench.passed(1.0 + REFRESH_FOR_STRANGER, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
 
 
@@ -94,11 +99,6 @@ def test_a_daemon_that_is_started_again_goes_on_with_the_sessions_that_the_kerne
     bench.passed(1.0, *[(B, data(ONE)), (A, data(TWO))])
     bench.relay.close()
     flows = set(bench.port.flows)
-    again = Bench.__new__(Bench)
-    again.places, again.port = bench.places, bench.port
-    again.relay = SharedPort(
-        KEYS[RELAY], PathProbes(RELAY, Random(2).randbytes), lambda _: None, again._tunnels, lambda: 0.0
-    )
-    again.relay.opened(again.port)
-    assert flows == again.port.flows
-    assert again.passed(2.0, (A, data(TWO)), (B, data(ONE))) == [B, A]
+    bench.start_daemon()
+    assert flows == bench.port.flows != set()
+    assert bench.passed(2.0, (A, data(TWO)), (B, data(ONE))) == [B, A]

@@ -21,7 +21,7 @@ from smeg.model.members import Members
 
 
 def with_older_members(
-    found: Hops,
+    hops: Hops,
     decrypted: AbstractSet[NodeKey],
     own: Member,
     members: Members,
@@ -29,11 +29,11 @@ def with_older_members(
     agreed: Mapping[NodeKey, NodeKey],
     dialled: Iterable[NodeKey],
 ) -> Hops:
-    """Adds the paths to the members whose packets have to be `decrypted` by relays. `found` has those to all others."""
+    """Adds the paths to the members whose packets have to be `decrypted` by relays. `hops` has those to all others."""
     old = older_hops(own, members, pruned, agreed, dialled)
     if own.key in decrypted:
         return old
-    to = {key: hop for key, hop in found.to.items() if key not in decrypted}
+    to = {key: hop for key, hop in hops.to.items() if key not in decrypted}
     for key in decrypted - pruned:
         hop = old.via(key)
         if hop is not None and hop != key and not members.rings.is_peer(key):
@@ -41,8 +41,8 @@ def with_older_members(
             hop = last if last not in decrypted else old.via(last)
         if hop is not None:
             to[key] = hop
-    relayed = {key: relay for key, relay in found.relayed.items() if key not in decrypted}
-    return Hops(found.neighbours - decrypted | old.neighbours, to, None, relayed)
+    relayed = {key: relay for key, relay in hops.relayed.items() if key not in decrypted}
+    return Hops((hops.neighbours - decrypted) | old.neighbours, to, None, relayed)
 
 
 def older_hops(
@@ -56,27 +56,27 @@ def older_hops(
     between them, the tunnel is also used for what this peer relays, because the client's record will soon name the
     peer."""
     if own.role is Role.CLIENT:
-        found = _of_client(own, members, pruned, direct_peers(agreed, members))
+        derived = _of_client(own, members, pruned, direct_peers(agreed, members))
     else:
-        found = _of_peer(own.key, members, pruned)
+        derived = _of_peer(own.key, members, pruned)
     extra = {key for key in dialled if key in members}
-    neighbours = frozenset(found.neighbours | extra)
-    others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in found.to or key == hop)}
+    neighbours = frozenset(derived.neighbours | extra)
+    others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in derived.to or key == hop)}
     # If a relay is itself reached through another member, so are all members behind the relay.
-    behind = {key: others[hop] for key, hop in found.to.items() if hop in others and hop != others[hop]}
-    return Hops(neighbours, {**found.to, **behind, **others}, found.default)
+    behind = {key: others[hop] for key, hop in derived.to.items() if hop in others and hop != others[hop]}
+    return Hops(neighbours, {**derived.to, **behind, **others}, derived.default)
 
 
 def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:
     to = {key: key for key in members.rings.peers if key != own and key not in pruned}
     neighbours = set(to)
     for key in members.rings.clients:
-        found = relays_of(members[key], members, pruned)
-        if found is None:
+        relays = relays_of(members[key], members, pruned)
+        if relays is None:
             continue
         if key not in pruned:
-            to[key] = key if found.carries_packets_of(own) else found.relay
-        if found.carries_packets_of(own) or own == found.spare:
+            to[key] = key if relays.carries_packets_of(own) else relays.relay
+        if relays.carries_packets_of(own) or own == relays.spare:
             neighbours.add(key)
     return Hops(neighbours, to)
 
@@ -85,7 +85,7 @@ def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agre
     own_relays = relays_of(own, members, pruned)
     if own_relays is None:
         return Hops(frozenset(), {})
-    own_relays = replace(own_relays, direct=own_relays.direct | agreed - {own_relays.relay})
+    own_relays = replace(own_relays, direct=own_relays.direct | (agreed - {own_relays.relay}))
     to = {peer: peer for peer in own_relays.direct}
     # Without direct tunnels, all other clients are reached through the own relay, whichever relay they have.
     others = members.rings.clients if own_relays.direct else ()
@@ -100,17 +100,17 @@ def _of_client(own: Member, members: Members, pruned: AbstractSet[NodeKey], agre
 def _between(own_relays: ClientRelays, their_relays: ClientRelays) -> NodeKey | None:
     """The only relay between two clients. There is one if the relay of one client also has a tunnel that carries
     packets of the other. If that is so for the relays of both, both ends use the one with the lower key."""
-    whole = [
+    common = [
         peer
         for peer in {own_relays.relay, their_relays.relay}
         if own_relays.carries_packets_of(peer) and their_relays.carries_packets_of(peer)
     ]
-    return min(whole, default=None)
+    return min(common, default=None)
 
 
 def _last_relay(own: Member, client: Member, members: Members, pruned: AbstractSet[NodeKey]) -> NodeKey:
-    """The relay that has a tunnel with this client, on the way from this node."""
+    """The relay that has a tunnel with this client, on the path from this node."""
     their_relays, own_relays = (relays_of(each, members, pruned) for each in (client, own))
-    assert their_relays is not None, "a relay leads to it"
+    assert their_relays is not None, "the client has a relay"
     between = _between(own_relays, their_relays) if own.role is Role.CLIENT and own_relays is not None else None
     return between or their_relays.relay

@@ -21,17 +21,17 @@ class OtherProcess:
     """The process with this PID that started at this time."""
 
     pid: int
-    _began: str
+    _start_time: str
 
     @classmethod
     def find(cls, pid: int) -> OtherProcess | None:
         """The process that has this PID now; None if there is none."""
-        began = _beginning(pid)
-        return None if began is None else cls(pid, began)
+        start_time = _start_time_of(pid)
+        return None if start_time is None else cls(pid, start_time)
 
     @property
     def runs(self) -> bool:
-        return _beginning(self.pid) == self._began
+        return _start_time_of(self.pid) == self._start_time
 
     def end(self, how: signal.Signals, seconds: float) -> bool:
         """Send a signal, and wait up to `seconds` for the process to end. Returns whether it has ended."""
@@ -46,12 +46,12 @@ class OtherProcess:
         return True
 
 
-def _beginning(pid: int) -> str | None:
+def _start_time_of(pid: int) -> str | None:
     """When a process started, in clock ticks since boot: proc_pid_stat(5). None if it has ended."""
     try:
         # The name of the program, in parentheses, may itself contain spaces and parentheses.
         fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
     except (FileNotFoundError, ProcessLookupError):
         return None
-    state, began = fields[0], fields[19]
-    return None if state in "ZX" else began
+    state, start_time = fields[0], fields[19]
+    return None if state in "ZX" else start_time

@@ -39,7 +39,7 @@ class AllowedIps:
         self._owners.clear()
 
     def learn(self, read: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
-        """Take over the peers that were read from the device. Returns them without the prefixes that somebody else has
+        """Remember the peers that were read from the device. Returns them without the prefixes that somebody else has
         given them."""
         peers = {key: self._without_foreign(peer) for key, peer in read.items()}
         held = {key: peer.allowed_ips for key, peer in peers.items()}
@@ -64,21 +64,21 @@ class AllowedIps:
 
     def changes(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
         """Operations with the same result that only send the differences."""
-        found: list[SetPeer | RemovePeer] = []
+        differences: list[SetPeer | RemovePeer] = []
         lost: dict[IPv6Network, None] = {}
         for operation in operations:
             match operation:
                 case RemovePeer(key):
-                    found.append(operation)
+                    differences.append(operation)
                     self._release(key, self._by_peer.pop(key, ()))
                 case SetPeer(peer, adds):
                     key, had = peer.public_key, self._by_peer.get(peer.public_key)
                     if had is None:
-                        found.append(operation)
+                        differences.append(operation)
                         had = ()
                     else:
                         gains = tuple(sorted(set(peer.allowed_ips) - set(had)))
-                        found.append(SetPeer(replace(peer, allowed_ips=gains), adds=True))
+                        differences.append(SetPeer(replace(peer, allowed_ips=gains), adds=True))
                     has = tuple(dict.fromkeys((*had, *peer.allowed_ips))) if adds else peer.allowed_ips
                     gone = set(had) - set(has)
                     self._release(key, gone)
@@ -87,9 +87,9 @@ class AllowedIps:
                         lost.pop(prefix, None)
                     self._assign(key, has)
         if lost:
-            nobody = os.urandom(KEY_BYTES)
-            found += [SetPeer(WgPeer(nobody, tuple(lost))), RemovePeer(nobody)]
-        return found
+            temporary_key = os.urandom(KEY_BYTES)
+            differences += [SetPeer(WgPeer(temporary_key, tuple(lost))), RemovePeer(temporary_key)]
+        return differences
 
     def _release(self, key: bytes, prefixes: Iterable[IPv6Network]) -> None:
         for prefix in prefixes:

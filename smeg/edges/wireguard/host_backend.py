@@ -70,7 +70,7 @@ class OpenInterface:
 
 
 class HostBackend(ABC):
-    """Implements most of a `Backend`. Subclasses add WireGuard itself."""
+    """Implements most of `Backend` and `OnHost` (`smeg/model/device.py`). Subclasses add WireGuard itself."""
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""
@@ -118,7 +118,6 @@ class HostBackend(ABC):
         return replace(state, peers=self._allowed_ips.learn(state.peers))
 
     def read_link(self) -> DeviceState:
-        """The state of the interface, without WireGuard's part. Raises `device-gone`."""
         interface = self._opened()
         link = interface.link()
         addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index)
@@ -180,11 +179,9 @@ class HostBackend(ABC):
 
     @property
     def descriptors(self) -> tuple[int, ...]:
-        """The file descriptors that become readable when another program has changed something on this host."""
         return self._watch.descriptors if self._watch is not None else ()
 
     def has_changed(self) -> bool:
-        """Whether another program has changed something since the last call."""
         return self._watch is not None and self._watch.has_changed()
 
     def _change_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
@@ -206,7 +203,7 @@ class HostBackend(ABC):
 
     @abstractmethod
     def _adopt(self, spec: InterfaceSpec) -> None:
-        """Take over the existing interface. Raises `LocalError` with code `interface-taken`."""
+        """Adopt the existing interface. Raises `LocalError` with code `interface-taken`."""
 
     @abstractmethod
     def _configure(self, listen_port: int, mtu: int) -> None:

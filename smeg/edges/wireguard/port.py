@@ -19,14 +19,13 @@ from ipaddress import ip_address
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.relay_offload import RelayOffload
-from smeg.model.device import MARK
+from smeg.model.device import INITIATION_BYTES, MARK
 from smeg.tunnels.path_probes import MAGIC
 from smeg.tunnels.relaying import (
     COOKIE,
     COOKIE_BYTES,
     DATA,
     INITIATION,
-    INITIATION_BYTES,
     LEAST_DATA_BYTES,
     RESPONSE,
     RESPONSE_BYTES,
@@ -34,27 +33,32 @@ from smeg.tunnels.relaying import (
 )
 
 _SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
-_NEXT = re.compile(rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL)
+_NEXT_PACKET = re.compile(rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL)
 """Finds the second octet of the packet that follows a data packet: data with a counter below 2**40, or a handshake
 packet at the end. The search is fast because it looks for zeros first."""
 _HEADER = struct.Struct(">HHHH")
-"""Of UDP: source port, destination port, length, checksum."""
-_PASSED = (0x01000000, 0x02000000, 0x03000000, int.from_bytes(MAGIC))
-_DATA = 0x04000000
-"""The first four octets of WireGuard's packets, as a number."""
-_LOAD_HEADER, _HALF_AT, _WORD_AT, _EQUAL, _RETURN = 0xB1, 0x48, 0x40, 0x15, 0x06
-"""Instructions of linux/bpf_common.h. `_LOAD_HEADER` makes the size of an IPv4 header the offset of `_HALF_AT` and
-`_WORD_AT`."""
-_SO_ATTACH_FILTER, _SOL_RAW, _IPV6_CHECKSUM = 26, 255, 7
-_MOST_SESSIONS = 1900
+"""The UDP header: source port, destination port, length, checksum."""
+_SO_ATTACH_FILTER = 26
+_SOL_RAW = 255
+_IPV6_CHECKSUM = 7
+_MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
-_ALL = 0x40000
-_BUFFER = 1 << 20
-_MOST = 512
-"""packets that are read at a time."""
+_BUFFER_BYTES = 1 << 20
+_MAX_READ = 512
+"""The most packets that are read at a time."""
+
+# Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
+_SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
+_LOAD_16_BITS = 0x48
+_LOAD_32_BITS = 0x40
+_JUMP_IF_EQUAL = 0x15
+_DROP = (0x06, 0, 0, 0)
+_ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
+    """`smeg/tunnels/underlay.py` documents the methods."""
+
     def __init__(self, port: int) -> None:
         self._port = port
         self._offload = RelayOffload(port)
@@ -69,47 +73,42 @@ class WireGuardPort:
         return tuple(each.fileno() for each in self._sockets.values())
 
     def _open(self, family: socket.AddressFamily) -> socket.socket:
-        made = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
+        raw = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_UDP)
         try:
             if family == socket.AF_INET6:
-                made.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, 6)
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)
+                raw.setsockopt(_SOL_RAW, _IPV6_CHECKSUM, 6)
+            raw.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
             with suppress(PermissionError):
-                made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
-            _attach(made, self._port, ())
+                raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, MARK)
+            _attach(raw, self._port, ())
         except OSError:
-            made.close()
+            raw.close()
             raise
-        return made
+        return raw
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
-        """Receive the data packets with these session numbers, too. If there are too many for the filter, all data
-        packets are received."""
+        """If there are too many sessions for the filter, all data packets are received."""
         words = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
         for each in self._sockets.values():
             try:
-                _attach(each, self._port, words if len(words) <= _MOST_SESSIONS else None)
+                _attach(each, self._port, words if len(words) <= _MAX_SESSIONS else None)
             except OSError:
                 # The old filter and the new one need more memory than `net.core.optmem_max` allows.
                 _attach(each, self._port, None)
 
     def offload(self, flows: Collection[Flow]) -> None:
-        """Have the kernel pass on these packets, as far as it can. The others are still received here."""
         self._offload.set(flows)
 
     def offloaded_flows(self) -> Collection[Flow]:
-        """The packets that the kernel still passes on for an earlier daemon."""
         return self._offload.offloaded_flows() if self.opened else ()
 
     def forget(self) -> None:
-        """Have the kernel pass on nothing any more."""
         self._offload.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
-        """The packets that have arrived, each with its source."""
         for family, each in self._sockets.items():
-            for _ in range(_MOST):
+            for _ in range(_MAX_READ):
                 try:
                     packet, (host, *_) = each.recvfrom(65535)
                 except OSError:
@@ -137,27 +136,30 @@ class WireGuardPort:
         self._sockets.clear()
 
 
-def _attach(made: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
+def _attach(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
     """Let the kernel drop everything but the packets that `WireGuardPort` wants. None stands for all sessions."""
-    steps: list[tuple[int, int, int, int]] = []
-    if made.family == socket.AF_INET:
-        steps += [(_LOAD_HEADER, 0, 0, 0)]
-    steps += [(_HALF_AT, 0, 0, 2), (_EQUAL, 1, 0, port), (_RETURN, 0, 0, 0), (_WORD_AT, 0, 0, 8)]
-    for word in _PASSED:
-        steps += [(_EQUAL, 0, 1, word), (_RETURN, 0, 0, _ALL)]
-    steps += [(_EQUAL, 1, 0, _DATA), (_RETURN, 0, 0, 0), (_WORD_AT, 0, 0, 12)]
+    steps = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
+    # The destination port.
+    steps += [(_LOAD_16_BITS, 0, 0, 2), (_JUMP_IF_EQUAL, 1, 0, port), _DROP]
+    # The kind of packet.
+    steps += [(_LOAD_32_BITS, 0, 0, 8)]
+    for kind in (INITIATION, RESPONSE, COOKIE, MAGIC):
+        steps += [(_JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
+    steps += [(_JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
+    # The session of a data packet.
+    steps += [(_LOAD_32_BITS, 0, 0, 12)]
     for word in sessions or ():
-        steps += [(_EQUAL, 0, 1, word), (_RETURN, 0, 0, _ALL)]
-    steps += [(_RETURN, 0, 0, _ALL if sessions is None else 0)]
+        steps += [(_JUMP_IF_EQUAL, 0, 1, word), _ACCEPT]
+    steps += [_ACCEPT if sessions is None else _DROP]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    made.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(steps), ctypes.addressof(code)))
+    raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(steps), ctypes.addressof(code)))
 
 
 def _split(payload: bytes) -> Iterator[bytes]:
     """The kernel may have joined packets of one sender. They have the same size, but the last one may be smaller."""
     size = _SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:
-        found = _NEXT.search(payload, LEAST_DATA_BYTES + 1)
+        found = _NEXT_PACKET.search(payload, LEAST_DATA_BYTES + 1)
         size = found.start() - 1 if found is not None else 0
     if not 0 < size < len(payload):
         yield payload

@@ -9,17 +9,18 @@ import subprocess
 import sys
 from pathlib import Path
 
-USUAL = "wireguard-go"
-NAMES = (USUAL, "wireguard")
+DEFAULT_NAME = "wireguard-go"
+NAMES = (DEFAULT_NAME, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
 FOLDERS = (f"{sys.prefix}/bin", "/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
 FAST = (0, 0, 20250522)
 """From this version on, it passes many packets to the kernel at once, which makes it about five times as fast."""
-_PASSES_MANY = b"handleVirtioRead"
+_BATCHING_FUNCTION = b"handleVirtioRead"
 """The name of the function that does this. Builds from snapshots before `FAST` may contain it or not, and all of them
 report version 0.0.20230223."""
-_SECONDS = 5.0
+_VERSION_TIMEOUT = 5.0
+"""seconds."""
 _VERSION = re.compile(rb"wireguard-go v?(\d+)\.(\d+)\.(\d+)")
 
 Version = tuple[int, int, int]
@@ -28,7 +29,7 @@ Version = tuple[int, int, int]
 def chosen(program: str) -> str:
     """The program to start for a value of `wireguardProgram`: the value itself, or the newest installed version if it
     is the default name."""
-    if program != USUAL:
+    if program != DEFAULT_NAME:
         return program
     found = installed()
     if len(found) == 1:
@@ -45,13 +46,13 @@ def installed() -> list[str]:
         for name in NAMES
         if directory.startswith("/")
     ]
-    there: dict[str, str] = {}
+    by_real_path: dict[str, str] = {}
     for one in found:
         if shutil.which(one):
             # The same program may be found twice, through a symbolic link such as /bin.
-            there.setdefault(os.path.realpath(one), one)
+            by_real_path.setdefault(os.path.realpath(one), one)
     # Other programs may have the name "wireguard", too.
-    return [one for one in there.values() if Path(one).name == USUAL or version(one)]
+    return [one for one in by_real_path.values() if Path(one).name == DEFAULT_NAME or version(one)]
 
 
 def version(program: str) -> Version | None:
@@ -59,7 +60,7 @@ def version(program: str) -> Version | None:
     fast build."""
     try:
         output = subprocess.run(
-            [program, "--version"], capture_output=True, timeout=_SECONDS, check=False, cwd="/"
+            [program, "--version"], capture_output=True, timeout=_VERSION_TIMEOUT, check=False, cwd="/"
         ).stdout
     except (OSError, subprocess.TimeoutExpired):
         return None
@@ -67,11 +68,11 @@ def version(program: str) -> Version | None:
     if match is None:
         return None
     found = int(match[1]), int(match[2]), int(match[3])
-    return FAST if found < FAST and _passes_many(program) else found
+    return FAST if found < FAST and _has_batching(program) else found
 
 
-def _passes_many(program: str) -> bool:
+def _has_batching(program: str) -> bool:
     try:
-        return _PASSES_MANY in Path(shutil.which(program) or program).read_bytes()
+        return _BATCHING_FUNCTION in Path(shutil.which(program) or program).read_bytes()
     except OSError:
         return False

@@ -24,16 +24,13 @@ from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.rtnetlink import Link, NextHop, RouteSocket
 from smeg.errors import LocalError
 from smeg.messages.paths import LOCALHOST
-from smeg.tunnels.relaying import Flow
+from smeg.tunnels.path_size import MIN_MTU
+from smeg.tunnels.relaying import LEAST_DATA_BYTES, Flow
 
 LARGEST = 1500
-"""bytes. Larger packets are left to the program, because the kernel has probably joined them."""
-_LARGE = 1280
-"""bytes. No mesh interface has a smaller MTU, so smaller data packets are always padded."""
+"""bytes. Larger packets are left to the daemon, because the kernel has probably joined them."""
 _HEADERS = 28
 """bytes of the headers of IPv4 and UDP."""
-_LEAST_DATA = 32
-"""bytes of a data packet without content."""
 _LOOPBACK = 1
 """The index of the link `lo`."""
 
@@ -87,9 +84,11 @@ class RelayOffload:
         present = self._written if before == self._generation else None
         if wanted == present:
             return passed
-        changes = None if present is None or present.links != wanted.links else _changes(self._table, present, wanted)
+        changes = (
+            None if present is None or present.links != wanted.links else _changes_text(self._table, present, wanted)
+        )
         worked = (changes is not None and run(["nft", "-f", "-"], changes).worked) or (
-            run(["nft", "-f", "-"], self._removal + _whole(self._table, self._port, wanted)).worked
+            run(["nft", "-f", "-"], self._removal + _table_text(self._table, self._port, wanted)).worked
         )
         if not worked:
             self._written = None
@@ -133,12 +132,13 @@ def _plan(port: int, flows: Collection[Flow], ip: RouteSocket) -> tuple[frozense
     for flow in flows:
         # `LOCALHOST` stands for gossip connections.
         is_local = flow.source.host == LOCALHOST
-        back, onward = None if is_local else route_to(flow.source.host), route_to(flow.to.host)
+        back = None if is_local else route_to(flow.source.host)
+        onward = route_to(flow.to.host)
         if not (is_local or back) or onward is None or _version(flow.source) != _version(flow.to):
             continue
         chain = _chain(flow.to)
         if chain not in chains:
-            chains[chain] = _sending(port, flow.to, *onward)
+            chains[chain] = _forwarding_rule(port, flow.to, *onward)
         if chains[chain]:
             links.add(back[0] if back else link_at(_LOOPBACK))
             passed.setdefault(_element(flow), flow)
@@ -173,7 +173,7 @@ def _flow(found: re.Match[str]) -> Flow:
     return Flow(Endpoint(host, int(port)), number, Endpoint(_host(to), int(to_port)))
 
 
-def _sending(port: int, to: Endpoint, link: Link, hop: NextHop) -> str:
+def _forwarding_rule(port: int, to: Endpoint, link: Link, hop: NextHop) -> str:
     """The rule that sends a packet to an endpoint. Empty if this host has no source address for that."""
     source = source_address(to)
     if source is None:
@@ -185,7 +185,7 @@ def _sending(port: int, to: Endpoint, link: Link, hop: NextHop) -> str:
     )
 
 
-def _whole(table: str, port: int, contents: _Contents) -> str:
+def _table_text(table: str, port: int, contents: _Contents) -> str:
     """Input for `nft -f` that makes the table."""
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
     hooks = "".join(
@@ -201,33 +201,33 @@ def _whole(table: str, port: int, contents: _Contents) -> str:
   map flows4 {{ typeof ip saddr . udp sport . @th,96,32 : verdict; }}
   map flows6 {{ typeof ip6 saddr . udp sport . @th,96,32 : verdict; }}
   chain joined {{
-{_joined()}  }}
+{_joined_packet_rules()}  }}
   chain arriving {{
     ip frag-off & 0x3fff == 0 {data} ip saddr . udp sport . @th,96,32 vmap @flows4
     ip6 nexthdr udp {data} ip6 saddr . udp sport . @th,96,32 vmap @flows6
   }}
 {hooks}}}
-{_changes(table, _NOTHING, contents)}"""
+{_changes_text(table, _NOTHING, contents)}"""
 
 
-def _joined() -> str:
-    """Rules that leave to the program what the kernel has joined (generic receive offload): packets from one sender,
+def _joined_packet_rules() -> str:
+    """Rules that leave to the daemon what the kernel has joined (generic receive offload): packets from one sender,
     all of the same size but the last. They may be for different receivers.
 
     In a joined packet, a second one begins within the payload: with a type of at most 4, and three zero octets.
-    WireGuard pads data to a multiple of 16 bytes, so there are few offsets to check. Only packets of the largest size
+    WireGuard pads data to a multiple of 16 bytes, so there are few offsets to check. Only packets that fill the MTU
     are not padded. They are recognized by that and not searched, to save time. So a handshake can get lost that was
     joined to such a length. WireGuard repeats it."""
-    rules = [f"udp length > {_LARGE} udp length & 15 != 8 return"]
-    for size in range(_LEAST_DATA, LARGEST - _HEADERS - _LEAST_DATA + 1, 16):
-        if size % 128 == _LEAST_DATA:
+    rules = [f"udp length > {MIN_MTU} udp length & 15 != 8 return"]
+    for size in range(LEAST_DATA_BYTES, LARGEST - _HEADERS - LEAST_DATA_BYTES + 1, 16):
+        if size % 128 == LEAST_DATA_BYTES:
             # From here on, there is no room for a second packet.
-            rules += [f"udp length < {8 + size + _LEAST_DATA} return"]
+            rules += [f"udp length < {8 + size + LEAST_DATA_BYTES} return"]
         rules += [f"@th,{(8 + size) * 8},32 & 0xf8ffffff == 0 accept"]
     return "".join(f"    {rule}\n" for rule in rules)
 
 
-def _changes(table: str, written: _Contents, wanted: _Contents) -> str:
+def _changes_text(table: str, written: _Contents, wanted: _Contents) -> str:
     """Input for `nft -f` that changes only what differs."""
     gone = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
     new = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}

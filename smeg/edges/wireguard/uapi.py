@@ -205,7 +205,7 @@ def _garbled() -> Iterator[None]:
         yield
     except ValueError as error:
         reason = "not text" if isinstance(error, UnicodeDecodeError) else str(error)
-        raise LocalError("uapi-garbled", f"a userspace WireGuard device answers nonsense: {reason}") from None
+        raise LocalError("uapi-garbled", f"a userspace WireGuard device gave a malformed answer: {reason}") from None
 
 
 def _status(line: str) -> int:
@@ -224,7 +224,7 @@ def _number(text: str, most: int) -> int:
 def _key(text: str) -> bytes:
     key = bytes.fromhex(text)
     if len(text) != 2 * KEY_BYTES or len(key) != KEY_BYTES:
-        raise ValueError("a key has not 64 hexadecimal digits")
+        raise ValueError("a key does not have 64 hexadecimal digits")
     return key
 
 
@@ -261,7 +261,7 @@ def _endpoint(text: str) -> Endpoint:
     bracketed = host.startswith("[") and host.endswith("]")
     address = ip_address(host[1:-1] if bracketed else host)
     if (address.version == 6) != bracketed:
-        raise ValueError("an IPv6 endpoint stands in brackets, an IPv4 one does not")
+        raise ValueError("only an IPv6 endpoint has brackets, and it needs them")
     return Endpoint(str(address), _number(port, 0xFFFF))
 
 

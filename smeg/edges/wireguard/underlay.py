@@ -13,6 +13,8 @@ from smeg.edges.wireguard.port import WireGuardPort
 
 
 class Underlay(Resolver):
+    """`smeg/tunnels/underlay.py` documents the methods. Sockets are opened when they are first needed."""
+
     def __init__(self) -> None:
         super().__init__()
         self._traffic: TrafficSample | None = None
@@ -20,33 +22,25 @@ class Underlay(Resolver):
         self._udp_probes = UdpProbes()
 
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
-        """Some of the addresses in packets that passed an interface since the last call."""
         if self._traffic is None:
             self._traffic = TrafficSample(interface)
         return self._traffic.addresses()
 
     def traffic_descriptor(self) -> int | None:
-        """The file descriptor that becomes readable when a packet passes the interface given to `recent_addresses`.
-        None if there is none."""
         return self._traffic.descriptor if self._traffic is not None else None
 
     def echo(self, interface: str, to: IPv6Address, number: int, size: int) -> None:
-        """Send an echo request through an interface. `size` is the size of the packet in bytes."""
         if self._pings is None:
             self._pings = Pings(interface)
         self._pings.send(to, number, size)
 
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
-        """The echo replies since the last call: the sender, the number of the request, and the round-trip time in
-        seconds."""
         return self._pings.answers() if self._pings is not None else []
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
-        """Send a UDP packet to these endpoints, from another port than WireGuard's."""
         self._udp_probes.send(packet, endpoints)
 
     def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers to `send_from_other_port` since the last call, each with its source."""
         return self._udp_probes.answers()
 
     def close(self) -> None:
@@ -57,5 +51,4 @@ class Underlay(Resolver):
                 each.close()
 
     def open_port(self, port: int) -> WireGuardPort:
-        """WireGuard's own UDP port, for packets that are not for or from WireGuard here."""
         return WireGuardPort(port)

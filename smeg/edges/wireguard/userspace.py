@@ -45,6 +45,7 @@ STOP_SECONDS = 3.0
 PAUSE_SECONDS = 0.002
 """seconds between two checks while waiting."""
 PEERS_IN_SET = 250
+"""The most peers in one request."""
 ERROR_OUTPUT_SECONDS = 2.0
 """seconds that a program that failed may take to print its error again."""
 
@@ -70,7 +71,7 @@ class UserspaceBackend(HostBackend):
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = UapiSocket(spec.name)
         if socket.answers():
-            raise interface_taken(spec.name, f"{socket.path} is that of a device in another namespace")
+            raise interface_taken(spec.name, f"{socket.path} belongs to a device in another namespace")
         socket.path.unlink(missing_ok=True)
         self._child = _launch(chosen(self._program), spec.name)
         self._socket = socket

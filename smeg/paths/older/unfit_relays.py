@@ -18,10 +18,10 @@ from smeg.paths.detours import Detours
 from smeg.paths.path_messages import Kind, PathMessage
 from smeg.schedule import Schedule
 
-ASK_AGAIN, LONGEST_PAUSE = 5.0, 3600.0
-"""Seconds that a client has to choose another relay and tell all members, and the upper limit of this time. It doubles
-each time."""
-AVOIDED = 3600.0
+PAUSE = 5.0
+"""Seconds that a client has to choose another relay and publish it. This time doubles with each request."""
+LONGEST_PAUSE = 3600.0
+AVOID_FOR = 3600.0
 """Seconds for which a client does not return to such a relay."""
 
 
@@ -31,7 +31,7 @@ class _Asked:
 
     at: float = -inf
     paused_until: float = -inf
-    pauses: Backoff = field(default_factory=lambda: Backoff(None, ASK_AGAIN, LONGEST_PAUSE, inf))
+    pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
 
 
 class UnfitRelays:
@@ -55,20 +55,21 @@ class UnfitRelays:
             or their_relays.carries_packets_of(context.own)
         ):
             return []
-        self._asked = {key: asked for key, asked in self._asked.items() if now < asked.at + AVOIDED}
+        self._asked = {key: asked for key, asked in self._asked.items() if now < asked.at + AVOID_FOR}
         asked = self._asked.setdefault(client, _Asked())
         if now < asked.paused_until:
             return []
         if asked.at > -inf:
             self._detours.leave(their_relays.relay, now)
-        asked.at, asked.paused_until = now, now + asked.pauses.failed(now)
+        asked.at = now
+        asked.paused_until = now + asked.pauses.failed(now)
         return context.send_via_relays(context.new_message(Kind.AVOID, client))
 
     def handle_request(self, message: PathMessage, now: float) -> None:
-        """A peer cannot exchange packets with this client by way of the client's relay."""
+        """A peer cannot exchange packets with this client through the client's relay."""
         own_relays = self._context.client_relays(self._context.own)
-        if own_relays is not None and self._context.is_peer(message.author):
-            self._avoided[own_relays.relay] = now + AVOIDED
+        if own_relays is not None and self._context.is_live_peer(message.author):
+            self._avoided[own_relays.relay] = now + AVOID_FOR
 
     def avoided(self, schedule: Schedule) -> frozenset[NodeKey]:
         self._avoided = {key: until for key, until in self._avoided.items() if not schedule.is_due(until)}

@@ -1,0 +1,44 @@
+"""Finds the members with which this host exchanges packets, from a sample of the addresses in these packets."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from ipaddress import IPV6LENGTH, IPv6Address
+
+from smeg.device.desired_state import View
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.model.ipv4 import EVERYTHING
+
+
+def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
+    """The other members that have these addresses, or share the IPv4 networks that contain them."""
+    owners = {key for address in addresses if (key := view.members.at(address)) is not None}
+    mapped = [address for address in addresses if address in EVERYTHING]
+    ipv4_routes = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
+    return frozenset(owners - {view.own}) | _longest_matches(mapped, ipv4_routes)
+
+
+def next_hops_to(addresses: Iterable[IPv6Address], view: View) -> frozenset[NodeKey]:
+    """The members through which the addresses outside the mesh are reached."""
+    overlay = overlay_prefix(view.mesh)
+    outside = [address for address in addresses if address not in overlay]
+    return _longest_matches(outside, (*view.routes, *view.own_routes))
+
+
+def _longest_matches(addresses: Collection[IPv6Address], routes: Iterable[Route]) -> frozenset[NodeKey]:
+    """The next hop of the longest matching route for each address."""
+    if not addresses:
+        return frozenset()
+    vias = {(int(route.prefix.network_address), route.prefix.prefixlen): route.via for route in routes}
+    lengths = sorted({length for _, length in vias}, reverse=True)
+    hops = set()
+    for address in map(int, addresses):
+        for length in lengths:
+            host_bits = IPV6LENGTH - length
+            via = vias.get((address >> host_bits << host_bits, length))
+            if via is not None:
+                hops.add(via)
+                break
+    return frozenset(hops)
