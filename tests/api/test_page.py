@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import suppress
 from itertools import chain, combinations
 from math import dist, isfinite
 from pathlib import Path
@@ -15,17 +15,21 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, twenty
+from tests.api.pages import open_rules, opened, press, row, rules_text, until, wait_for_message
 from tests.canned_daemon import CannedDaemon, canned_daemon
-from tests.loopback import daemon_factory
-from tests.nodes import PATIENCE, wait_for
+from tests.loopback import Daemon, daemon_factory, form_mesh
+from tests.nodes import wait_for
 
 if TYPE_CHECKING:
-    from playwright.sync_api import Browser, Locator, Page
+    from playwright.sync_api import Browser, Page
 
 pytestmark = pytest.mark.slow
 
+WRONG_RULES = "allow:\n  - {from: ada, to: all}\n  - {from: all, to: tag:server, prts: http}\n"
+RIGHT_RULES = WRONG_RULES.replace("prts", "ports")
 FILES = Path(__file__).parents[2] / "smeg" / "api" / "page"
 MESHES = st.lists(st.lists(st.tuples(st.integers(0, 30), st.booleans()), min_size=1, max_size=90), max_size=4)
 """The nodes of each mesh, as a number and a flag. The number is 0 for a peer. For a client it is the position of its
@@ -54,47 +58,21 @@ def bare(browser: Browser, api: Service) -> Iterator[Page]:
     page.close()
 
 
-@contextmanager
-def opened(browser: Browser, api: Service, animated: bool = False) -> Iterator[Page]:
-    """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
-    the test. Animations are off by default, because they keep a processor busy."""
-    context = browser.new_context(
-        viewport={"width": 1440, "height": 900}, reduced_motion="no-preference" if animated else "reduce"
-    )
-    context.set_default_timeout(20_000 * PATIENCE)
-    page = context.new_page()
-    wrong: list[str] = []
-    page.on("pageerror", lambda error: wrong.append(str(error)))
-    page.on("console", lambda said: wrong.append(said.text) if said.type == "error" else None)
-    page.on("request", lambda asked: None if asked.url.startswith((api.url, "data:")) else wrong.append(asked.url))
-    page.goto(f"{api.url}/#token={api.token}")
-    page.wait_for_selector("#live.good")
-    yield page
-    context.close()
-    assert not wrong
-
-
-def until(page: Page, condition: str) -> None:
-    """Wait until the condition holds in the page. The browser driver's own wait does not work here, because it needs
-    something that the page's Content-Security-Policy forbids."""
-    wait_for(condition, lambda: bool(page.evaluate(condition)), 20)
-
-
-def test_without_the_token_it_asks_for_it_and_takes_only_the_right_one(browser: Browser, tmp_path: Path) -> None:
-    with canned_daemon(tmp_path / "run" / "control.sock") as daemon:
-        alone().serve(daemon)
-        with api_service(daemon.path) as api:
-            page = browser.new_page()
-            page.goto(api.url)
-            page.get_by_label("Token").fill("x" * 43)
-            page.get_by_role("button", name="Open").click()
-            page.get_by_role("alert").wait_for()
-            assert not daemon.asked
-            page.get_by_label("Token").fill(api.token)
-            page.get_by_role("button", name="Open").click()
-            page.wait_for_selector("#live.good")
-            assert api.token not in page.url
-            page.close()
+def test_without_the_token_it_asks_for_it_and_accepts_only_the_right_one(
+    browser: Browser, daemon: CannedDaemon, api: Service
+) -> None:
+    alone().serve(daemon)
+    daemon.asked.clear()
+    with browser.new_page() as page:
+        page.goto(api.url)
+        page.get_by_label("Token").fill("x" * 43)
+        press(page, "Open")
+        page.get_by_role("alert").wait_for()
+        assert not daemon.asked
+        page.get_by_label("Token").fill(api.token)
+        press(page, "Open")
+        page.wait_for_selector("#live.good")
+        assert api.token not in page.url
 
 
 def test_twenty_nodes_are_shown_with_their_states_and_events(
@@ -107,13 +85,13 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         chips = page.locator("#chips button").all_inner_texts()
         assert [" ".join(chip.split()) for chip in chips] == ["alive 20", "daemon-down 1", "pruned 1", "quarantined 1"]
         page.locator("#search").fill("laptop-ada")
-        _row(page, "laptop-ada").click()
+        row(page, "laptop-ada").click()
         page.get_by_role("heading", name="laptop-ada").wait_for()
         page.get_by_role("button", name="Path from here").click()
         page.locator("#path").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
         page.locator("#search").fill("")
         page.locator("#search").fill("phone-ada")
-        _row(page, "phone-ada").click(modifiers=["Shift"])
+        row(page, "phone-ada").click(modifiers=["Shift"])
         page.locator("#path").get_by_text("laptop-ada → porto-1 → turin-1 → phone-ada").wait_for()
         page.locator("#events").get_by_role("button", name="cairo-1").click()
         page.locator("#detail").get_by_role("heading", name="Events").wait_for()
@@ -155,15 +133,15 @@ def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_pa
 @settings(max_examples=10, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(meshes=MESHES, ghosts=st.lists(st.integers(0, 3), max_size=4))
 def test_every_node_has_its_own_position(browser: Browser, bare: Page, meshes: list[Any], ghosts: list[int]) -> None:
-    flags = Counter(place for nodes in meshes for place, (_, bridge) in enumerate(nodes) if bridge)
+    flags = Counter(index for nodes in meshes for index, (_, bridge) in enumerate(nodes) if bridge)
     meshes = [
-        [(client, bridge and flags[place] > 1) for place, (client, bridge) in enumerate(nodes)] for nodes in meshes
+        [(client, bridge and flags[index] > 1) for index, (client, bridge) in enumerate(nodes)] for nodes in meshes
     ]
     members = [
         [
-            {"id": f"{'b' if bridge else at}-{place}", "client": client > 0 and not bridge, "bridge": bridge,
+            {"id": f"{'b' if bridge else at}-{index}", "client": client > 0 and not bridge, "bridge": bridge,
              "relay": f"{'b' if client <= len(nodes) and nodes[client - 1][1] else at}-{client - 1}"}
-            for place, (client, bridge) in enumerate(nodes)
+            for index, (client, bridge) in enumerate(nodes)
         ]
         for at, nodes in enumerate(meshes)
     ]  # fmt: skip
@@ -177,10 +155,10 @@ def test_every_node_has_its_own_position(browser: Browser, bare: Page, meshes: l
         }""",
         [drawn, beyond],
     )
-    places = {name: (spot["x"], spot["y"]) for name, spot in found[0]}
-    assert set(places) == {row["id"] for rows in members for row in rows}
-    assert all(map(isfinite, chain(*places.values(), *found[1])))
-    for (_, one), (_, other) in combinations(places.items(), 2):
+    positions = {name: (spot["x"], spot["y"]) for name, spot in found[0]}
+    assert set(positions) == {member["id"] for rows in members for member in rows}
+    assert all(map(isfinite, chain(*positions.values(), *found[1])))
+    for (_, one), (_, other) in combinations(positions.items(), 2):
         assert dist(one, other) > 4
     for one, other in combinations(found[1][: len(drawn)], 2):
         assert dist(one[:2], other[:2]) > one[2] + other[2]
@@ -194,9 +172,9 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
             request: async () => ({ tunnels: ["key"] }),
             get: async (path) => (path.includes("losses") ? { losses: [] } : Promise.reject(new Error("no daemon"))),
           };
-          const node = { id: "n", name: "lyon", rows: new Map([["m", {}]]) };
+          const node = { id: "n", name: "lyon" };
           const messages = [];
-          evict(client, { meshes: [{ id: "m" }] }, node, (message) => messages.push(message));
+          evict(client, { meshesOf: () => [{ id: "m" }] }, node, (message) => messages.push(message));
           document.querySelector("dialog [name=name]").value = "lyon";
           document.querySelector("dialog [type=submit]").click();
           await new Promise((done) => setTimeout(done));
@@ -204,6 +182,17 @@ def test_an_error_after_an_eviction_is_shown(browser: Browser, bare: Page) -> No
         }"""
     )
     assert shown == ["lyon was evicted", "no daemon"]
+
+
+def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
+    alone().serve(daemon)
+    daemon.answers["list-tokens"] = {"tokens": [{"id": "abcd", "state": "valid"}]}
+    daemon.answers["cancel-token"] = Problem("not-an-admin", "this node is not an admin")
+    with opened(browser, api, refused=[409]) as page:
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Tokens").click()
+        press(page, "Cancel it")
+        page.get_by_role("alert").get_by_text("this node is not an admin").wait_for()
 
 
 def test_a_keyboard_is_enough(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
@@ -229,107 +218,185 @@ def test_a_keyboard_is_enough(browser: Browser, daemon: CannedDaemon, api: Servi
         assert page.evaluate("document.documentElement.dataset.theme") == "dark"
 
 
-def test_its_actions_change_a_real_mesh(browser: Browser, tmp_path: Path) -> None:
-    with daemon_factory() as make:
-        own, other = make(tmp_path / "own"), make(tmp_path / "other")
-        own.start()
-        other.start()
-        with api_service(own.socket) as api, opened(browser, api) as page:
-            page.get_by_role("button", name="Create a mesh").click()
-            page.get_by_label("Name").fill("paris")
-            page.get_by_role("button", name="Create", exact=True).click()
-            page.get_by_role("button", name="Invite a machine").click()
-            page.get_by_text("Several machines").click()
-            page.locator("select[name=uses]").select_option("1")
-            page.get_by_role("button", name="Invite", exact=True).click()
-            token = page.get_by_role("textbox", name="Token").input_value()
-            page.get_by_role("button", name="Close").click()
-            other.ask("join-mesh", token=token)
-            _row(page, "other").click()
-            page.locator("#events").get_by_text("other").first.wait_for()
-
-            page.get_by_role("button", name="More…").click()
-            page.get_by_role("button", name="Add a phone").click()
-            page.get_by_label("Device name").fill("phone")
-            page.get_by_role("button", name="Add", exact=True).click()
-            assert "PrivateKey" in page.get_by_label("Configuration").input_value()
-            page.locator("img.qr").wait_for()
-            assert page.evaluate("document.querySelector('img.qr').naturalWidth") > 100
-            page.get_by_role("button", name="Close").click()
-            page.keyboard.press("Escape")
-            page.locator("#detail").get_by_role("button", name="remove").click()
-            page.get_by_role("button", name="Remove", exact=True).click()
-            wait_for("it is let in no more", lambda: "statics" not in own.ask("members", mesh="paris"), 10)
-
-            other.does("export", "paris", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
-            page.locator("#detail").get_by_role("button", name="evict", exact=True).click()
-            page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
-            wait_for("it is evicted", lambda: "statics" not in other.ask("members", mesh="paris"), 10)
-
-            _row(page, "own").click()
-            page.get_by_role("button", name="Alias, description").click()
-            page.get_by_label("Alias").fill("gate")
-            page.get_by_label("Description").fill("<b>the office</b>")
-            page.get_by_role("button", name="Save").click()
-            page.locator("#detail").get_by_text("<b>the office</b>").wait_for()
-            wait_for("the other knows", lambda: other.members("paris")["own"]["alias"] == "gate", 10)
-
-            page.get_by_role("button", name="More…").click()
-            page.get_by_role("button", name="Shared networks").click()
-            page.get_by_label("Share a network of this host").fill("192.168.1.7/24")
-            page.get_by_role("button", name="Share", exact=True).click()
-            page.get_by_text("The members can reach 192.168.1.7/24").wait_for()
-            shared = lambda: [row["network"] for row in other.ask("shares")["shares"]]  # noqa: E731
-            wait_for("the other knows", lambda: shared() == ["192.168.1.0/24"], 10)
-            page.get_by_role("button", name="More…").click()
-            page.get_by_role("button", name="Shared networks").click()
-            page.get_by_role("button", name="Stop sharing").click()
-            wait_for("the other knows that, too", lambda: shared() == [], 10)
-
-            page.get_by_role("button", name="More…").click()
-            page.get_by_role("button", name="Leave a mesh").click()
-            page.locator("dialog").get_by_role("button", name="Leave", exact=True).click()
-            page.get_by_role("alert").get_by_text("own is the only admin of paris").wait_for()
-            assert "paris" in own.meshes()
-            page.get_by_role("button", name="Cancel").click()
-
-            _row(page, "other").click()
-            page.get_by_role("button", name="Make admin…").click()
-            page.get_by_role("button", name="Make admin", exact=True).click()
-            wait_for_message(page, "other is an admin of paris")
-            page.get_by_role("button", name="Evict…").click()
-            page.get_by_label("Type other").fill("another")
-            page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
-            page.get_by_role("alert").wait_for()
-            assert "other" in own.members("paris")
-            page.get_by_label("Type other").fill("other")
-            page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
-            wait_for_message(page, "Every member in reach has removed its tunnel to other")
-            assert "other" not in own.members("paris")
-            page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
-
-
-def wait_for_message(page: Page, words: str) -> None:
-    """Wait for a message of the kind that disappears after some seconds. Call this before waiting for anything else."""
-    page.locator("#toasts").get_by_text(words, exact=True).wait_for()
-
-
-def _row(page: Page, name: str) -> Locator:
-    return page.locator(".rows .row", has=page.locator(".cell.name", has_text=re.compile(rf"^{name}")))
-
-
 def test_the_page_loads_nothing_from_elsewhere_and_has_no_code_or_style_of_its_own_in_it() -> None:
-    said: Callable[[str], str] = lambda name: (FILES / name).read_text()  # noqa: E731
-    files = [path.name for path in FILES.iterdir()]
+    files = {path.name: path.read_text() for path in FILES.iterdir()}
     for name in files:
-        found = set(re.findall(r"(?:https?:)?//[\w.-]+\.\w+", said(name))) - {"http://www.w3.org"}
+        found = set(re.findall(r"(?:https?:)?//[\w.-]+\.\w+", files[name])) - {"http://www.w3.org"}
         assert not found, (name, found)
         # Below a path of a reverse proxy, an absolute path leads elsewhere.
-        assert not re.search(r"""(src|href)="/|fetch\(["`]/|["`]/api""", said(name))
-        assert not re.search(r"(inner|outer|Adjacent)HTML|document\.write|\beval\b|\bFunction\(", said(name))
-    markup = said("index.html")
+        assert not re.search(r"""(src|href)="/|fetch\(["`]/|["`]/api""", files[name])
+        assert not re.search(r"(inner|outer|Adjacent)HTML|document\.write|\beval\b|\bFunction\(", files[name])
+    markup = files["index.html"]
     assert not re.search(r"\son\w+=|\sstyle=|<style|<script(?![^>]*\ssrc=)", markup)
     linked = set(re.findall(r'(?:src|href)="([^"#]+)"', markup))
     assert linked <= set(files)
-    imported = {found for name in files for found in re.findall(r'from "\./([^"]+)"', said(name))}
+    imported = {found for name in files for found in re.findall(r'from "\./([^"]+)"', files[name])}
     assert imported <= set(files)
+
+
+@pytest.fixture(scope="module")
+def real_daemons(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Daemon, Daemon, Service]]:
+    folder = tmp_path_factory.mktemp("real")
+    with daemon_factory() as make:
+        ada, cy = make(folder / "ada"), make(folder / "cy")
+        ada.start()
+        cy.start()
+        with api_service(ada.socket) as api:
+            yield ada, cy, api
+
+
+@pytest.fixture
+def real(real_daemons: tuple[Daemon, Daemon, Service]) -> Iterator[tuple[Daemon, Daemon, Service]]:
+    """Two real daemons without a mesh, ada and cy, and the API of ada."""
+    yield real_daemons
+    for each in real_daemons[:2]:
+        for mesh in each.meshes():
+            # An eviction may end the mesh at this moment.
+            with suppress(LocalError):
+                each.ask("leave-mesh", mesh=mesh)
+        wait_for(f"{each.name} is in no mesh", lambda each=each: not each.meshes(), 20)
+
+
+def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Daemon, Service], tmp_path: Path) -> None:
+    ada, cy, api = real
+    with opened(browser, api) as page:
+        page.get_by_role("button", name="Create a mesh").click()
+        page.get_by_label("Name").fill("paris")
+        page.get_by_role("button", name="Create", exact=True).click()
+        page.get_by_role("button", name="Invite a machine").click()
+        page.get_by_text("Several machines").click()
+        page.locator("select[name=uses]").select_option("1")
+        page.get_by_role("button", name="Invite", exact=True).click()
+        token = page.get_by_role("textbox", name="Token").input_value()
+        page.get_by_role("button", name="Close").click()
+        cy.ask("join-mesh", token=token)
+        row(page, "cy").click()
+        page.locator("#events").get_by_text("cy").first.wait_for()
+
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Add a phone").click()
+        page.get_by_label("Device name").fill("phone")
+        page.get_by_role("button", name="Add", exact=True).click()
+        assert "PrivateKey" in page.get_by_label("Configuration").input_value()
+        page.locator("img.qr").wait_for()
+        assert page.evaluate("document.querySelector('img.qr').naturalWidth") > 100
+        page.get_by_role("button", name="Close").click()
+        page.keyboard.press("Escape")
+        page.locator("#detail").get_by_role("button", name="remove").click()
+        page.get_by_role("button", name="Remove", exact=True).click()
+        wait_for("the phone is removed", lambda: "statics" not in ada.ask("members", mesh="paris"), 10)
+
+        cy.does("export", "paris", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
+        page.locator("#detail").get_by_role("button", name="evict", exact=True).click()
+        page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
+        wait_for("it is evicted", lambda: "statics" not in cy.ask("members", mesh="paris"), 10)
+
+        row(page, "ada").click()
+        page.get_by_role("button", name="Alias, description").click()
+        page.get_by_label("Alias").fill("gate")
+        page.get_by_label("Description").fill("<b>the office</b>")
+        page.get_by_role("button", name="Save").click()
+        page.locator("#detail").get_by_text("<b>the office</b>").wait_for()
+        wait_for("cy knows", lambda: cy.members("paris")["ada"]["alias"] == "gate", 10)
+
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Shared networks").click()
+        page.get_by_label("Share a network of this host").fill("192.168.1.7/24")
+        page.get_by_role("button", name="Share", exact=True).click()
+        page.get_by_text("The members can reach 192.168.1.7/24").wait_for()
+        shared = lambda: [each["network"] for each in cy.ask("shares")["shares"]]  # noqa: E731
+        wait_for("cy knows", lambda: shared() == ["192.168.1.0/24"], 10)
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Shared networks").click()
+        page.get_by_role("button", name="Stop sharing").click()
+        wait_for("cy knows that, too", lambda: shared() == [], 10)
+
+        page.get_by_role("button", name="More…").click()
+        page.get_by_role("button", name="Leave a mesh").click()
+        page.locator("dialog").get_by_role("button", name="Leave", exact=True).click()
+        page.get_by_role("alert").get_by_text("ada is the only admin of paris").wait_for()
+        assert "paris" in ada.meshes()
+        page.get_by_role("button", name="Cancel").click()
+
+        row(page, "cy").click()
+        page.get_by_role("button", name="Make admin…").click()
+        page.get_by_role("button", name="Make admin", exact=True).click()
+        wait_for_message(page, "cy is an admin of paris")
+        page.get_by_role("button", name="Evict…").click()
+        page.get_by_label("Type cy").fill("bo")
+        page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
+        page.get_by_role("alert").wait_for()
+        assert "cy" in ada.members("paris")
+        page.get_by_label("Type cy").fill("cy")
+        page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
+        wait_for_message(page, "Every member in reach has removed its tunnel to cy")
+        assert "cy" not in ada.members("paris")
+        page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
+
+
+def test_an_admin_tries_rules_before_all_members_enforce_them(
+    browser: Browser, real: tuple[Daemon, Daemon, Service]
+) -> None:
+    ada, cy, api = real
+    form_mesh("paris", ada, cy)
+    ada.ask("admin-add", mesh="paris", node="cy")
+    rules = lambda: ada.ask("rules", mesh="paris")["text"]  # noqa: E731
+    with opened(browser, api, refused=[409]) as page:
+        open_rules(page)
+        page.get_by_text("No rules. All members reach everything.").wait_for()
+        assert "{from: all}" in rules_text(page).input_value()
+        rules_text(page).fill(WRONG_RULES)
+        press(page, "Apply")
+        page.get_by_role("button", name="Line 3").click()
+        assert page.evaluate("getSelection().toString()") == WRONG_RULES.splitlines()[2]
+
+        # The first press shows what would change.
+        rules_text(page).fill(RIGHT_RULES)
+        press(page, "Apply")
+        page.get_by_text("lost by cy: everything on all").wait_for()
+        assert rules() is None
+        page.get_by_label("Bring the former rules back").check()
+        press(page, "Apply")
+        page.get_by_text("Version 1 is on trial").wait_for()
+        press(page, "Keep")
+        page.get_by_text("Version 2 by ada").wait_for()
+        assert rules() == rules_text(page).input_value() == f"{RIGHT_RULES}# version: 2\n"
+        page.get_by_text("2 enforce this").wait_for()
+
+        # Somebody changes the rules while somebody else writes other ones.
+        mine = f"{rules()}  - {{from: cy, to: ada, ports: ssh}}\n"
+        rules_text(page).fill(mine)
+        wait_for("cy has them", lambda: cy.ask("rules", mesh="paris")["version"] == 2, 20)
+        cy.does("rules", "apply", "-", "--replace", input="allow: [{from: cy}]\n")
+        page.get_by_text("Version 3 by cy").wait_for()
+        page.get_by_text("Your text is not applied yet").wait_for()
+        page.reload()
+        page.locator(".rows .row").first.wait_for()
+        open_rules(page)
+        assert rules_text(page).input_value() == mine
+        press(page, "Check")
+        page.get_by_text("What would change").wait_for()
+        press(page, "Apply")
+        page.get_by_role("alert").get_by_text("another admin has changed the rules").wait_for()
+        press(page, "Apply")
+        page.get_by_text("Version 4 by ada").wait_for()
+
+        press(page, "Remove")
+        assert rules() is not None
+        press(page, "Remove")
+        page.get_by_text("No rules. All members reach everything.").wait_for()
+        assert rules() is None
+        assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
+        press(page, "Close")
+
+        page.locator(".rows .row", has_text="cy").click()
+        page.get_by_role("button", name="Rights…").click()
+        page.get_by_label("Tags").fill("server, Office")
+        press(page, "Change")
+        page.get_by_text("cy has the tags server, office").wait_for()
+        wait_for("cy has them", lambda: ada.members("paris")["cy"].get("tags") == ["office", "server"], 20)
+        page.locator("#detail").get_by_text("office, server").wait_for()
+        page.get_by_role("button", name="Rights…").click()
+        page.get_by_label("Tags").fill("server")
+        press(page, "Change")
+        wait_for("cy has one", lambda: ada.members("paris")["cy"].get("tags") == ["server"], 20)

@@ -1,4 +1,13 @@
-// The page: gets data from the API, keeps it in a World, and shows it as a picture, a table, node details and events.
+// The page. `begin` checks the token. Then `refresh` fetches the meshes into a World (world.js), every few seconds and
+// after each event, and `show` passes it to the parts of the page:
+//
+//   graph.js               the picture; layout.js positions the nodes, and painting.js and labels.js draw them
+//   table.js               the table of members, with its columns
+//   overview.js, detail.js the side panel, without and with a selected node
+//   frame.js, attention.js tabs, filters and the legend; problems and notes
+//
+// Buttons open dialogs (dialog.js), which call the API (client.js). They are in dialogs.js, invitations.js, members.js,
+// profile.js, rules.js, exits.js, shares.js and lookups.js.
 
 import { nextView, PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
@@ -9,17 +18,18 @@ import { exits } from "./exits.js";
 import * as frame from "./frame.js";
 import { Graph } from "./graph.js";
 import * as invitations from "./invitations.js";
-import { lookUp, table as answer } from "./lookups.js";
+import { lookUp, table as answerTable } from "./lookups.js";
 import * as members from "./members.js";
 import { showOverview } from "./overview.js";
+import * as profile from "./profile.js";
 import { rules } from "./rules.js";
 import { shares } from "./shares.js";
 import { STATES } from "./signs.js";
 import { NARROW, Table } from "./table.js";
-import { byId, count, errorText, h } from "./words.js";
+import { byId, count, errorText, h, sleep } from "./words.js";
 import { World, pathBetween } from "./world.js";
 
-const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes; doubled for thousands of nodes
+const REFRESH_INTERVAL = 5000; // milliseconds between two refreshes
 const RECONNECT_DELAY = 2000; // milliseconds until the event stream is opened again
 const EVENT_DELAY = 400; // milliseconds from an event to the refresh, because several events often come together
 
@@ -51,13 +61,15 @@ async function refresh() {
     if (view.mesh && !meshes.some((mesh) => mesh.id === view.mesh)) view.mesh = null;
     show();
   } catch (error) {
-    if (error.status === 401) return restart("This token is wrong.");
+    if (error.status === 401) return signOut("This token is wrong.");
     frame.showLive(false, error.message);
   }
-  timer = setTimeout(
-    refresh,
-    document.hidden ? 6 * REFRESH_INTERVAL : world.nodes.size > 1000 ? 2 * REFRESH_INTERVAL : REFRESH_INTERVAL,
-  );
+  timer = setTimeout(refresh, refreshInterval());
+}
+
+function refreshInterval() {
+  if (document.hidden) return 6 * REFRESH_INTERVAL;
+  return world.nodes.size > 1000 ? 2 * REFRESH_INTERVAL : REFRESH_INTERVAL;
 }
 
 async function followEvents() {
@@ -80,7 +92,7 @@ async function followEvents() {
     } catch (error) {
       frame.showLive(false, error.message);
     }
-    await new Promise((done) => setTimeout(done, RECONNECT_DELAY));
+    await sleep(RECONNECT_DELAY);
   }
 }
 
@@ -90,13 +102,13 @@ function show() {
   frame.showTabs(world, view.mesh, selectMesh);
   showAttention(world.status, showAbsent);
   byId("invite").disabled = !world.meshes.length;
-  frame.showChips(world, view.mesh, table.states, toggle);
+  frame.showChips(world, view.mesh, table.states, toggleState);
   graph.show(world, view.mesh);
   frame.showLegend(graph.nodes);
   table.show(world, view.mesh);
-  filtered();
+  showMatches();
   if (view.chosen && !world.nodes.has(view.chosen)) choose(null);
-  detail();
+  showSidePanel();
   frame.showEmpty(world, {
     invite,
     make: () => dialogs.makeMesh(client, changed),
@@ -116,18 +128,18 @@ function showAbsent() {
   refilter();
 }
 
-function toggle(state) {
+function toggleState(state) {
   if (!table.states.delete(state)) table.states.add(state);
   refilter();
 }
 
 function refilter() {
-  frame.showChips(world, view.mesh, table.states, toggle);
+  frame.showChips(world, view.mesh, table.states, toggleState);
   table.arrange();
-  filtered();
+  showMatches();
 }
 
-function filtered() {
+function showMatches() {
   graph.matching = table.matching;
   graph.draw();
   const all = table.lines.length;
@@ -136,8 +148,8 @@ function filtered() {
     : `${count(all)} ${all === 1 ? "member" : "members"}`;
 }
 
-function detail() {
-  if (!world.nodes.has(view.chosen)) return showOverview(byId("detail"), world, view.mesh, { choose, remove });
+function showSidePanel() {
+  if (!world.nodes.has(view.chosen)) return showOverview(byId("detail"), world, view.mesh, { choose, remove: removeDevice });
   showDetail(byId("detail"), world, view.chosen, { actions });
 }
 
@@ -146,12 +158,12 @@ function actions(node) {
   const dialog = (text, open, kind) => button(text, () => open(client, world, node, changed), kind);
   if (node.marks.has("self"))
     return [
-      dialog("Alias, description…", members.rename),
-      dialog("Services…", members.services),
+      dialog("Alias, description…", profile.editAlias),
+      dialog("Services…", profile.editServices),
       dialog("Rights…", members.rights),
-      dialog("New key…", members.newKey),
+      dialog("New key…", profile.rotateKey),
     ];
-  const mesh = world.meshes.find((one) => node.rows.has(one.id));
+  const mesh = world.meshesOf(node)[0];
   return [
     button("Path from here", () => showPath(world.self?.id, node.id)),
     button("Ping", () => ping(node)),
@@ -161,12 +173,12 @@ function actions(node) {
   ];
 }
 
-function remove(device, own) {
+function removeDevice(device, own) {
   if (own) members.removeDevice(client, device, changed);
   else members.evictDevice(client, device, changed);
 }
 
-// For actions outside of a dialog, which have no place of their own for errors.
+// Shows the error of an action that has no dialog.
 const toastOnError = (work) => work.catch((error) => toast(errorText(error)));
 
 // Actions of the user.
@@ -180,7 +192,7 @@ function choose(id, second = false) {
   graph.chosen = view.chosen;
   clearPath();
   table.choose(view.chosen);
-  detail();
+  showSidePanel();
   if (view.chosen && NARROW.matches) byId("detail").scrollIntoView({ behavior: "smooth" });
 }
 
@@ -224,7 +236,7 @@ async function showPath(from, to) {
       h("b", {}, ids ? names.join(" → ") : `No path from ${names[0]} to ${names.at(-1)}`),
       h("small", {}, summary),
       list,
-      attempts.length && !ids ? answer(attempts, ["endpoint", "by", "result"]) : null,
+      attempts.length && !ids ? answerTable(attempts, ["endpoint", "by", "result"]) : null,
       h("button", { class: "icon", type: "button", "aria-label": "Close", onclick: clearPath }, "×"),
     ].filter(Boolean),
   );
@@ -257,22 +269,22 @@ function toast(text) {
 }
 
 function invite() {
-  invitations.invite(client, world.meshes, mesh()?.id, phone);
+  invitations.invite(client, world.meshes, currentMesh()?.id, addPhone);
 }
 
-function phone() {
-  invitations.addDevice(client, world.meshes, mesh()?.id, refresh);
+function addPhone() {
+  invitations.addDevice(client, world.meshes, currentMesh()?.id, refresh);
 }
 
 // The mesh that is shown, or the first one.
-function mesh() {
+function currentMesh() {
   return world.meshes.find((one) => one.id === view.mesh) ?? world.meshes[0];
 }
 
 function showMenu() {
-  const one = mesh();
+  const one = currentMesh();
   const meshItems = [
-    ["Add a phone", "Or another device that has WireGuard but not smeg-node.", phone],
+    ["Add a phone", "Or another device that has WireGuard but not smeg-node.", addPhone],
     ["Admins", "Who can invite and evict.", () => toastOnError(members.admins(client, world, one, changed))],
     ["Rules", "Who may reach whom.", () => toastOnError(rules(client, one))],
     ["Exits", "Reach the internet through another member.", () => toastOnError(exits(client, changed))],
@@ -286,7 +298,7 @@ function showMenu() {
     ["Join a mesh", "You need a code or a token from one of its members.", () => dialogs.join(client, changed)],
     [
       "Look up",
-      "History, routes, configuration, and what keeps this machine from working.",
+      "History, routes, configuration, and problems of this machine.",
       () => lookUp(client, world.meshes, one?.id),
     ],
     [
@@ -294,7 +306,7 @@ function showMenu() {
       "smeg-node reads its file again, and keeps all tunnels.",
       () => toastOnError(reload()),
     ],
-    ["Sign out", "This page forgets its token.", () => restart()],
+    ["Sign out", "This page forgets its token.", () => signOut()],
   ]);
 }
 
@@ -307,28 +319,29 @@ async function reload() {
 
 // Keyboard shortcuts and buttons.
 
-function theme() {
+function switchTheme() {
   toggleTheme();
   recolour();
 }
 
 function recolour() {
   graph.recolour();
-  if (view.chosen) detail();
+  if (view.chosen) showSidePanel();
 }
 
+const ZOOM = { in: () => graph.zoom(1.3), out: () => graph.zoom(1 / 1.3), fit: () => graph.fit() };
 const SHORTCUTS = {
   "/": () => byId("search").focus(),
   g: () => byId("graph").focus(),
   l: () => byId("table").focus(),
   i: () => byId("invite").click(),
-  t: theme,
+  t: switchTheme,
   v: nextView,
   "?": dialogs.keys,
   p: () => view.chosen && showPath(world.self?.id, view.chosen),
-  "+": () => graph.zoom(1.3),
-  "-": () => graph.zoom(1 / 1.3),
-  0: () => graph.fit(),
+  "+": ZOOM.in,
+  "-": ZOOM.out,
+  0: ZOOM.fit,
   Escape: () => choose(null),
 };
 const STEPS = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
@@ -348,21 +361,17 @@ document.addEventListener("keydown", (event) => {
 byId("search").addEventListener("input", (event) => {
   table.filter = event.target.value;
   table.arrange();
-  filtered();
+  showMatches();
 });
-byId("theme").addEventListener("click", theme);
+byId("theme").addEventListener("click", switchTheme);
 byId("help").addEventListener("click", dialogs.keys);
 byId("more").addEventListener("click", showMenu);
 byId("invite").addEventListener("click", () => world.meshes.length && invite());
-byId("zoom").addEventListener("click", (event) =>
-  ({ in: () => graph.zoom(1.3), out: () => graph.zoom(1 / 1.3), fit: () => graph.fit() })[
-    event.target.dataset.zoom
-  ]?.(),
-);
+byId("zoom").addEventListener("click", (event) => ZOOM[event.target.dataset.zoom]?.());
 document.addEventListener("visibilitychange", () => client && !document.hidden && refresh());
 PREFERS_DARK.addEventListener("change", recolour);
 
-function restart(message) {
+function signOut(message) {
   storeToken("");
   client = null;
   clearTimeout(timer);
@@ -385,7 +394,7 @@ byId("dialog").addEventListener("cancel", (event) => {
   if (!client) event.preventDefault();
 });
 restoreTheme();
-detail();
+showSidePanel();
 const token = storedToken();
-if (token) begin(token).catch((error) => restart(error.status === 401 ? "This token is wrong." : error.message));
-else restart();
+if (token) begin(token).catch((error) => signOut(error.status === 401 ? "This token is wrong." : error.message));
+else signOut();

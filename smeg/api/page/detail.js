@@ -3,7 +3,7 @@
 import { STATES, glyph, kindOf } from "./signs.js";
 import { age, bytes, clock, h, path } from "./words.js";
 
-const HISTORY = 12;
+const HISTORY = 12; // the most events of one node that are shown
 const SHORT = 12; // characters of an id that are shown if there is no name
 
 export function showDetail(container, world, id, { actions }) {

@@ -1,7 +1,6 @@
 // The dialog of the page, which shows one form at a time, and parts that several forms share.
 
-import { commands } from "./attention.js";
-import { byId, h } from "./words.js";
+import { byId, commands, h } from "./words.js";
 
 export const LABEL = "[a-z0-9]([a-z0-9\\-]*[a-z0-9])?"; // the pattern of names
 
@@ -12,7 +11,7 @@ export function close() {
 }
 
 // Opens a form. `fields` are elements. `done` is called with the form's values, and may throw an error of the API.
-// `beside` are more buttons that send the form; a value of the form says which one was pressed. `below` is under them.
+// `beside` are further submit buttons; the form's values say which one was pressed. `below` is shown under the buttons.
 export function open(title, fields, button, done, dangerous = false, { beside = [], below = [] } = {}) {
   const errorBox = h("p", { class: "wrong", role: "alert", hidden: true });
   const send = button && h("button", { class: dangerous ? "danger" : "main", type: "submit" }, button);
@@ -41,8 +40,7 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
     try {
       await done(values, form);
     } catch (error) {
-      errorBox.replaceChildren(...commands(error.message), error.hint ? h("small", {}, commands(error.hint)) : "");
-      errorBox.hidden = false;
+      showError(error);
     } finally {
       pressed.disabled = false;
       // A button that is disabled loses the focus.
@@ -52,6 +50,26 @@ export function open(title, fields, button, done, dangerous = false, { beside = 
   dialogElement().replaceChildren(form);
   if (!dialogElement().open) dialogElement().showModal();
   form.querySelector("input, textarea:not([readonly]), select")?.focus();
+}
+
+function showError({ message, hint }) {
+  const errorBox = dialogElement().querySelector("[role=alert]");
+  errorBox.replaceChildren(...commands(message), hint ? h("small", {}, commands(hint)) : "");
+  errorBox.hidden = false;
+}
+
+// A button that sends a request instead of the form. Then it closes the dialog and calls `done`, or shows the error.
+export function requestButton(label, request, done, kind = null) {
+  const onclick = async () => {
+    try {
+      await request();
+    } catch (error) {
+      return showError(error);
+    }
+    close();
+    done();
+  };
+  return h("button", { type: "button", class: kind, onclick }, label);
 }
 
 export const field = (label, input, note) =>

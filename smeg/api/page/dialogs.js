@@ -1,7 +1,7 @@
 // The dialogs about whole meshes, and those about this page.
 
 import { meshField, close, field, LABEL, open, dialogElement } from "./dialog.js";
-import { warn } from "./members.js";
+import { warnOfLosses } from "./members.js";
 import { h } from "./words.js";
 
 export { close };
@@ -58,7 +58,7 @@ export function leave(client, meshes, first, changed) {
     ],
     "Leave",
     async (values, form) => {
-      await warn(client, form, "Leave", values.mesh);
+      await warnOfLosses(client, form, "Leave", values.mesh);
       const left = await client.request("DELETE", `/meshes/${values.mesh}`);
       close();
       changed(

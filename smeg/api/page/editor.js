@@ -16,7 +16,7 @@ export class Editor {
     });
     this.numbers = h("pre", { "aria-hidden": "true" });
     this.element = h("div", { class: "editor" }, this.numbers, this.field);
-    this.field.addEventListener("scroll", () => this.#follow());
+    this.field.addEventListener("scroll", () => this.#syncScroll());
     this.field.addEventListener("input", () => {
       this.mark([]);
       oninput();
@@ -43,7 +43,7 @@ export class Editor {
     this.numbers.replaceChildren(
       ...numbers.map((number) => h("span", { class: marked.has(number) ? "wrong" : null }, `${number}\n`)),
     );
-    this.#follow();
+    this.#syncScroll();
   }
 
   // Selects a line, and scrolls to it.
@@ -55,7 +55,7 @@ export class Editor {
     this.field.scrollTop = ((line - 3) / lines.length) * this.field.scrollHeight;
   }
 
-  #follow() {
+  #syncScroll() {
     this.numbers.scrollTop = this.field.scrollTop;
   }
 }

@@ -1,24 +1,23 @@
 // Chooses the member that carries the internet traffic of this host, and offers this host to the others.
 
-import { close, open } from "./dialog.js";
+import { open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
-import { errorText, h } from "./words.js";
+import { h } from "./words.js";
 
 export async function exits(client, changed) {
   const { uses, offers, exits: rows } = await client.get("/exits");
-  const button = (label, method, path, message, content) => {
-    const act = async () => {
-      await client.request(method, path, content?.());
-      close();
-      changed(message);
-    };
-    return h("button", { type: "button", onclick: () => act().catch((error) => changed(errorText(error))) }, label);
-  };
+  const button = (label, method, path, message) =>
+    requestButton(
+      label,
+      () => client.request(method, path),
+      () => changed(message),
+    );
   const use = (row) =>
-    button("Use it", "PUT", "/exits/used", `Internet traffic goes through ${row.name}`, () => ({
-      node: row.node,
-      or_direct: direct.checked,
-    }));
+    requestButton(
+      "Use it",
+      () => client.request("PUT", "/exits/used", { node: row.node, or_direct: direct.checked }),
+      () => changed(`Internet traffic goes through ${row.name}`),
+    );
   const direct = h("input", { type: "checkbox" });
   open(
     "Exits",
@@ -26,7 +25,7 @@ export async function exits(client, changed) {
       h(
         "p",
         {},
-        "An exit carries the traffic of this host to the internet. While it is gone, that traffic is blocked.",
+        "An exit carries the traffic of this host to the internet. While it is unreachable, that traffic is blocked.",
       ),
       rows.length
         ? table(rows, ["name", "mesh", "state", "ipv4", "used"], use)
@@ -39,7 +38,7 @@ export async function exits(client, changed) {
         { class: "buttons" },
         uses ? button("Use no exit", "DELETE", "/exits/used", "Internet traffic leaves this host directly") : null,
         offers
-          ? button("Be no exit any more", "DELETE", "/exits/own", "This host is no exit any more")
+          ? button("Stop being an exit", "DELETE", "/exits/own", "This host is no longer an exit")
           : button("Offer this host as an exit", "PUT", "/exits/own", "This host is an exit for the other members"),
       ),
     ],

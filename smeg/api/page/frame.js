@@ -77,9 +77,7 @@ export function showLegend(nodes) {
   const states = new Set(nodes.map((node) => node.state));
   const has = (mark) => nodes.some((node) => node.marks.has(mark));
   byId("legend").replaceChildren(
-    ...Object.keys(KINDS)
-      .filter((kind) => kinds.has(kind))
-      .map((kind) => h("span", {}, glyph(kind, "alive", 15), kind)),
+    ...KINDS.filter((kind) => kinds.has(kind)).map((kind) => h("span", {}, glyph(kind, "alive", 15), kind)),
     ...(has("leader") ? [h("span", {}, h("i", { class: "star" }, "★"), "leader")] : []),
     ...(has("self") ? [h("span", {}, h("i", { class: "own" }, "◎"), "this node")] : []),
     ...Object.keys(STATES)

@@ -15,13 +15,13 @@ export class Graph {
     this.camera = { x: 0, y: 0, scale: 1 };
     this.movedByUser = false; // whether the user has moved or zoomed the picture
     this.nodes = [];
-    this.hubs = [];
+    this.hubs = []; // the circles of the meshes
     this.positions = new Map();
     this.chosen = null;
     this.hovered = null;
     this.highlightedPath = [];
     this.matching = null; // ids of the nodes that match the filter; null for all
-    this.changed = new Map(); // time of the last event by node id
+    this.pulsing = new Map(); // time of the last event by node id
     this.reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
     new ResizeObserver(() => this.#resize()).observe(canvas);
     this.#listen();
@@ -48,14 +48,16 @@ export class Graph {
     const distantMeshes = world.distantMeshes.filter(
       (distant) => shown.has(distant.from) || !world.meshes.some((m) => m.id === distant.from),
     );
+    const otherTab = only !== this.only;
     const before = this.signature;
-    this.signature = `${only} ${drawn.map((mesh) => mesh.id + mesh.members.length)} ${distantMeshes.length}`;
+    this.only = only;
+    this.signature = `${drawn.map((mesh) => mesh.id + mesh.members.length)} ${distantMeshes.length}`;
     const { positions, hubs } = layout(drawn, meshes.length ? distantMeshes : []);
     Object.assign(this, { nodes, positions, hubs, world, shown });
     this.kinds = new Map(nodes.map((node) => [node.id, kindOf(node)]));
     this.dense = nodes.length > 150;
     this.radius = this.dense ? 6 : 8.5;
-    if (this.signature !== before && (!this.movedByUser || before?.split(" ")[0] !== String(only))) this.fit();
+    if (otherTab || (this.signature !== before && !this.movedByUser)) this.fit();
     this.draw();
   }
 
@@ -79,10 +81,10 @@ export class Graph {
 
   zoom(factor, at) {
     const { camera } = this;
-    const before = at && this.#ground(at);
+    const before = at && this.#toPicture(at);
     camera.scale = Math.min(8, Math.max(0.02, camera.scale * factor));
     if (before) {
-      const after = this.#ground(at);
+      const after = this.#toPicture(at);
       camera.x += before.x - after.x;
       camera.y += before.y - after.y;
     }
@@ -92,7 +94,7 @@ export class Graph {
 
   // Makes a node pulse after an event.
   pulse(id) {
-    this.changed.set(id, performance.now());
+    this.pulsing.set(id, performance.now());
     this.draw();
   }
 
@@ -139,7 +141,8 @@ export class Graph {
     this.draw();
   }
 
-  #ground({ x, y }) {
+  // Converts a point on the screen to the coordinates of the layout. `screen` does the reverse.
+  #toPicture({ x, y }) {
     const { camera, canvas } = this;
     return {
       x: camera.x + (x - canvas.clientWidth / 2) / camera.scale,
@@ -164,17 +167,17 @@ export class Graph {
     return Math.max(sized, min);
   }
 
-  #at(event) {
+  #pointerPosition(event) {
     const frame = this.canvas.getBoundingClientRect();
     return { x: event.clientX - frame.left, y: event.clientY - frame.top };
   }
 
-  #under(at) {
-    const ground = this.#ground(at);
+  #nodeAt(at) {
+    const pointer = this.#toPicture(at);
     let best = null;
     let min = Math.max(this.radius * 1.6, 12 / this.camera.scale);
     for (const [id, point] of this.positions) {
-      const length = Math.hypot(point.x - ground.x, point.y - ground.y);
+      const length = Math.hypot(point.x - pointer.x, point.y - pointer.y);
       if (length < min) [best, min] = [id, length];
     }
     return best;
@@ -184,11 +187,11 @@ export class Graph {
     const { canvas } = this;
     let drag = null;
     canvas.addEventListener("pointerdown", (event) => {
-      drag = { ...this.#at(event), moved: false };
+      drag = { ...this.#pointerPosition(event), moved: false };
       canvas.setPointerCapture(event.pointerId);
     });
     canvas.addEventListener("pointermove", (event) => {
-      const at = this.#at(event);
+      const at = this.#pointerPosition(event);
       if (drag) {
         if (Math.hypot(at.x - drag.x, at.y - drag.y) > 3 || drag.moved) {
           this.camera.x -= (at.x - drag.x) / this.camera.scale;
@@ -199,7 +202,7 @@ export class Graph {
         }
         return;
       }
-      const found = this.#under(at);
+      const found = this.#nodeAt(at);
       if (found === this.hovered) return;
       this.hovered = found;
       canvas.classList.toggle("over", Boolean(found));
@@ -207,7 +210,7 @@ export class Graph {
       this.draw();
     });
     canvas.addEventListener("pointerup", (event) => {
-      if (drag && !drag.moved) this.onchoose(this.#under(this.#at(event)), event.shiftKey);
+      if (drag && !drag.moved) this.onchoose(this.#nodeAt(this.#pointerPosition(event)), event.shiftKey);
       drag = null;
     });
     canvas.addEventListener("pointerleave", () => {
@@ -219,7 +222,7 @@ export class Graph {
       "wheel",
       (event) => {
         event.preventDefault();
-        this.zoom(Math.exp(-event.deltaY * 0.0015), this.#at(event));
+        this.zoom(Math.exp(-event.deltaY * 0.0015), this.#pointerPosition(event));
       },
       { passive: false },
     );

@@ -1,9 +1,8 @@
 // Invites machines by a short code or a token, adds phones, and lists tokens.
 
-import { commands } from "./attention.js";
-import { choice, meshField, close, field, LABEL, open, secret } from "./dialog.js";
+import { choice, meshField, field, LABEL, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
-import { h, splitWords } from "./words.js";
+import { commands, h, splitWords } from "./words.js";
 
 export function invite(client, meshes, first, phone) {
   const fields = [
@@ -104,7 +103,7 @@ export function addDevice(client, meshes, first, changed) {
     field("DNS server (optional)", h("input", { name: "dns", placeholder: "9.9.9.9" })),
   ];
   open("Add a phone", fields, "Add", async ({ mesh = first, name, expires, dns }) => {
-    const body = { name, expires: Number(expires), dns: dns.split(/[\s,]+/).filter(Boolean) };
+    const body = { name, expires: Number(expires), dns: splitWords(dns) };
     const made = await client.request("POST", `/meshes/${mesh}/devices?qr=true`, body);
     const words =
       "Scan this with the WireGuard app of the device. It contains the only copy of the private key, so keep it secret.";
@@ -116,18 +115,11 @@ export function addDevice(client, meshes, first, changed) {
 export async function tokens(client, mesh, changed) {
   const { tokens: rows } = await client.get(`/meshes/${mesh.id}/tokens`);
   const cancel = (row) =>
-    h(
-      "button",
-      {
-        type: "button",
-        class: "danger",
-        onclick: async () => {
-          await client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`);
-          close();
-          changed("Nobody can join with this token any more");
-        },
-      },
+    requestButton(
       "Cancel it",
+      () => client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`),
+      () => changed("Nobody can join with this token any more"),
+      "danger",
     );
   open(
     `Tokens of ${mesh.name}`,
@@ -135,7 +127,7 @@ export async function tokens(client, mesh, changed) {
       h(
         "p",
         {},
-        "Machines can still join with these. This node knows the tokens that it has made, and those that have been used.",
+        "Machines can still join with these. This node knows the tokens that it created, and all used ones.",
       ),
       rows.length
         ? table(rows, ["id", "expires", "uses", "used_by"], cancel)

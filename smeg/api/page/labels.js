@@ -2,7 +2,7 @@
 
 import { count } from "./words.js";
 
-export function labels(graph) {
+export function drawLabels(graph) {
   const { context, camera } = graph;
   const occupied = graph.nodes.length > 600 ? [] : graph.nodes.map((node) => box(graph, node)).filter(Boolean);
   const font = getComputedStyle(document.body).fontFamily;
@@ -11,9 +11,9 @@ export function labels(graph) {
   for (const hub of graph.hubs) {
     const at = graph.screen(hub);
     const size = hub.distant ? 13 : Math.min(30, Math.max(15, hub.radius * camera.scale * 0.15));
-    write(graph, occupied, hub.name, at.x, at.y, `650 ${size}px ${font}`, graph.colour("strong"), true, size);
+    write(graph, occupied, hub.name, at.x, at.y, `650 ${size}px ${font}`, graph.colour("strong"), size);
     const subtitle = hub.distant ? "beyond" : `${count(hub.alive)} of ${count(hub.count)} alive`;
-    write(graph, occupied, subtitle, at.x, at.y + size * 0.45 + 11, `12px ${font}`, graph.colour("dim"), true, 12);
+    write(graph, occupied, subtitle, at.x, at.y + size * 0.45 + 11, `12px ${font}`, graph.colour("dim"), 12);
   }
   const priority = (node) =>
     (node.id === graph.chosen || node.id === graph.hovered ? 8 : 0) +
@@ -57,7 +57,7 @@ function writeBeside(graph, occupied, text, at, distance, colour, always) {
   );
   if (!free && !always) return;
   const [x, y] = free ?? points[0];
-  write(graph, occupied, text, at.x + x, at.y + y, context.font, colour, true, 11);
+  write(graph, occupied, text, at.x + x, at.y + y, context.font, colour, 11);
 }
 
 function box(graph, node) {
@@ -75,13 +75,11 @@ function isVisible(graph, node) {
   return at.x > -40 && at.y > -20 && at.x < graph.canvas.clientWidth + 40 && at.y < graph.canvas.clientHeight + 20;
 }
 
-function write(graph, occupied, text, x, y, font, colour, always, size) {
+function write(graph, occupied, text, x, y, font, colour, size) {
   const { context } = graph;
   context.font = font;
   const half = context.measureText(text).width / 2 + 3;
-  const box = [x - half, y - size, x + half, y + 4];
-  if (!always && !isFree(occupied, box)) return;
-  occupied.push(box);
+  occupied.push([x - half, y - size, x + half, y + 4]);
   context.lineWidth = 4;
   context.strokeStyle = graph.colour("ground");
   context.strokeText(text, x, y);

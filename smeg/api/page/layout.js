@@ -1,5 +1,5 @@
-// Computes the position of each node: a pure function of the members of each mesh. So the picture changes only where the
-// meshes do.
+// Computes the position of each node: a pure function of the members of each mesh. So the picture changes only where
+// the meshes do.
 //
 // The peers of a mesh form a circle, or several rings if there are many. Clients are placed around their peer. A bridge
 // is placed between its meshes, and a mesh beyond a bridge outside of the mesh from which it is reached.
@@ -38,12 +38,12 @@ function layOutMesh(mesh) {
   const points = new Map();
   // The middle stays free for the name of the mesh.
   const area = clusters.reduce((sum, cluster) => sum + 4 * cluster.radius ** 2, 0);
-  let radius = few ? Math.max(105, around(clusters, 16) / TURN) : Math.max(95, 0.36 * Math.sqrt(area / Math.PI));
+  let radius = few ? Math.max(105, circumference(clusters, 16) / TURN) : Math.max(95, 0.36 * Math.sqrt(area / Math.PI));
   let start = 0;
   let outside = radius;
   while (start < clusters.length) {
-    const ring = taken(clusters, start, radius, few);
-    const room = (TURN * radius - around(ring, 0)) / ring.length;
+    const ring = clustersInRing(clusters, start, radius, few);
+    const room = (TURN * radius - circumference(ring, 0)) / ring.length;
     const max = Math.max(...ring.map((cluster) => cluster.radius));
     let length = -ring[0].radius - (few ? TURN * radius : radius) / 4;
     for (const cluster of ring) {
@@ -61,9 +61,11 @@ function layOutMesh(mesh) {
   return { points, radius: outside + 22, few, clientsOf };
 }
 
-const around = (clusters, gap) => clusters.reduce((sum, cluster) => sum + 2 * cluster.radius + gap, 0);
+// The length that clusters need on a ring. A cluster is a peer with its clients.
+const circumference = (clusters, gap) => clusters.reduce((sum, cluster) => sum + 2 * cluster.radius + gap, 0);
 
-function taken(clusters, start, radius, few) {
+// The clusters from `start` on that fit into a ring of this radius.
+function clustersInRing(clusters, start, radius, few) {
   if (few) return clusters;
   let length = 0;
   let end = start;
@@ -124,9 +126,9 @@ function placeBridges(hubs, positions) {
       if (member.bridge) hubsOf.set(member.id, [...(hubsOf.get(member.id) ?? []), hub]);
     }
   }
-  const taken = hubs.map(({ x, y, radius }) => ({ x, y, radius }));
-  const kinds = Map.groupBy(hubsOf, ([, found]) => found.map((hub) => hub.id).join(" "));
-  for (const group of kinds.values()) {
+  const occupied = hubs.map(({ x, y, radius }) => ({ x, y, radius }));
+  const byMeshes = Map.groupBy(hubsOf, ([, found]) => found.map((hub) => hub.id).join(" "));
+  for (const group of byMeshes.values()) {
     const found = group[0][1];
     const [one, other] = [found[0], found[found.length - 1]];
     const x = found.reduce((sum, hub) => sum + hub.x + toward(hub, one, other, "x"), 0) / found.length;
@@ -137,7 +139,7 @@ function placeBridges(hubs, positions) {
       const preferred = { x: x + off * Math.cos(line), y: y + off * Math.sin(line) };
       const clients = found.flatMap((hub) => hub.clientsOf.get(id) ?? []);
       const { offsets, radius } = satellites(clients.length, true);
-      const at = free(taken, preferred, radius);
+      const at = freePosition(occupied, preferred, radius);
       positions.set(id, at);
       clients.forEach((client, number) => positions.set(client, spread(at, 0, offsets[number])));
     });
@@ -145,13 +147,13 @@ function placeBridges(hubs, positions) {
 }
 
 // The first free position on a spiral around the preferred one. Two pairs of meshes may have the same middle.
-function free(taken, preferred, radius) {
+function freePosition(occupied, preferred, radius) {
   let at = preferred;
   const overlaps = (one) => Math.hypot(one.x - at.x, one.y - at.y) < one.radius + radius + 20;
-  for (let turn = 1; taken.some(overlaps); turn++) {
+  for (let turn = 1; occupied.some(overlaps); turn++) {
     at = spread(preferred, 0, { angle: turn * 2.4, distance: 24 * Math.sqrt(turn) });
   }
-  taken.push({ ...at, radius });
+  occupied.push({ ...at, radius });
   return at;
 }
 

@@ -1,22 +1,22 @@
-// Looks things up that few people need often, and shows any answer of the API as tables and fields.
+// The dialog "Look up", for rarely needed operations. It shows any answer of the API as tables and fields.
 
 import { choice, meshField, field, open } from "./dialog.js";
 import { h } from "./words.js";
 
 const HIDDEN = new Set(["mesh", "digest", "node", "signer", "public_key", "run", "id"]);
-const text = encodeURIComponent;
+const encode = encodeURIComponent;
 
-// Title, and the path of the question. `input` is the label of what has to be typed.
+// Each question has a title, a function that returns its path, and the label of its input field if it has one.
 const QUESTIONS = {
-  doctor: ["What keeps this machine from working?", () => "/doctor"],
+  doctor: ["Does this machine have a problem?", () => "/doctor"],
   history: ["History: who was admitted, changed or evicted", (mesh) => `/meshes/${mesh}/history`],
   routes: ["Routes into other meshes, and exits", (mesh) => `/routes?mesh=${mesh}`],
   converge: ["Do the others have the latest changes?", (mesh) => `/meshes/${mesh}/convergence?wait=3`],
-  why: ["How does a packet get to an address?", (mesh, input) => `/why?destination=${text(input)}`, "Name or address"],
+  why: ["How does a packet get to an address?", (mesh, input) => `/why?destination=${encode(input)}`, "Name or address"],
   allowed: [
     "Do the rules allow a connection?",
     (mesh, input) => {
-      const [source, destination, port = ""] = input.split(/[\s,]+/).map(text);
+      const [source, destination, port = ""] = input.split(/[\s,]+/).map(encode);
       return `/allowed?source=${source}&destination=${destination ?? ""}&port=${port}`;
     },
     "From, to and port, such as: laptop web-1 443",
@@ -24,12 +24,12 @@ const QUESTIONS = {
   plan: ["The interface, and pending changes", (mesh) => `/meshes/${mesh}/plan`],
   without: [
     "What would change without a member?",
-    (mesh, input) => `/meshes/${mesh}/plan?without=${text(input)}`,
+    (mesh, input) => `/meshes/${mesh}/plan?without=${encode(input)}`,
     "Member",
   ],
   query: [
     "Query the members",
-    (mesh, input) => `/meshes/${mesh}/query?expression=${text(input)}`,
+    (mesh, input) => `/meshes/${mesh}/query?expression=${encode(input)}`,
     "JMESPath expression",
   ],
   export: ["This node as a file for wg-quick", (mesh) => `/meshes/${mesh}/wg-quick`],
@@ -58,12 +58,12 @@ export function lookUp(client, meshes, first) {
     const answer = path
       ? await client.get(path(mesh, input.trim()))
       : await client.request("POST", "/configuration/check", { text: input });
-    result.replaceChildren(...shown(answer));
+    result.replaceChildren(...render(answer));
   });
 }
 
 // Shows a value of JSON: lists of objects as tables, objects as fields, and long texts as they are.
-export function shown(value) {
+function render(value) {
   if (Array.isArray(value) && value.length && value.every((one) => one && typeof one === "object"))
     return [table(value)];
   if (!value || typeof value !== "object" || Array.isArray(value)) return [plain(value)];
@@ -75,7 +75,7 @@ export function shown(value) {
   const fields = short.flatMap(([name, one]) => [h("dt", {}, heading(name)), h("dd", {}, cell(name, one) || "–")]);
   return [
     fields.length ? h("dl", {}, fields) : null,
-    ...parts.filter(isLong).flatMap(([name, one]) => [h("h3", {}, heading(name)), ...shown(one)]),
+    ...parts.filter(isLong).flatMap(([name, one]) => [h("h3", {}, heading(name)), ...render(one)]),
   ].filter(Boolean);
 }
 

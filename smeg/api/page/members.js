@@ -1,10 +1,8 @@
-// Changes what members may do: evicts them, makes them admins, and grants or revokes rights. Also changes this node.
+// The dialogs that evict members and devices, appoint admins, and grant or revoke rights.
 
-import { choice, meshField, close, field, LABEL, open } from "./dialog.js";
+import { choice, meshField, close, field, open } from "./dialog.js";
 import { table } from "./lookups.js";
-import { errorText, h, splitWords } from "./words.js";
-
-const meshesOf = (world, node) => world.meshes.filter((mesh) => node.rows.has(mesh.id));
+import { errorText, h, sleep, splitWords } from "./words.js";
 
 export function removeDevice(client, device, changed) {
   open(
@@ -35,7 +33,7 @@ export function evictDevice(client, device, changed) {
 }
 
 // If the mesh would lose its last admin or its root key, shows a warning. The button has to be pressed once more.
-export async function warn(client, form, button, mesh, node = "") {
+export async function warnOfLosses(client, form, button, mesh, node = "") {
   const { losses } = await client.get(`/meshes/${mesh}/losses${node && `?node=${node}`}`);
   if (!losses.length || form.dataset.warned === mesh) return;
   form.dataset.warned = mesh;
@@ -46,7 +44,7 @@ export async function warn(client, form, button, mesh, node = "") {
 }
 
 export function evict(client, world, node, changed) {
-  const meshes = meshesOf(world, node);
+  const meshes = world.meshesOf(node);
   const fields = [
     h(
       "p",
@@ -69,7 +67,7 @@ export function evict(client, world, node, changed) {
     "Evict",
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
       if (name !== node.name) throw Object.assign(new Error("This is not its name."), { hint: `type ${node.name}` });
-      await warn(client, form, "Evict", mesh, node.id);
+      await warnOfLosses(client, form, "Evict", mesh, node.id);
       const body = { node: node.id, reason, with_guests: guests === "on" };
       const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
       close();
@@ -80,19 +78,19 @@ export function evict(client, world, node, changed) {
   );
 }
 
-// Says when all living members have removed their tunnels, or who has not after some seconds.
+// Reports when all members that are alive have removed their tunnels, or which ones have not after ten seconds.
 async function followEviction(client, mesh, name, tunnels, changed) {
   let waiting = [];
   for (let attempt = 0; attempt < 10; attempt++) {
-    const body = tunnels.map((key) => client.get(`/meshes/${mesh}/evictions?wireguard=${encodeURIComponent(key)}`));
-    const answers = await Promise.all(body);
+    const paths = tunnels.map((key) => `/meshes/${mesh}/evictions?wireguard=${encodeURIComponent(key)}`);
+    const answers = await Promise.all(paths.map((path) => client.get(path)));
     waiting = answers.flatMap((answer) => answer.waiting.map((member) => member.name));
     if (!waiting.length) {
       const unreached = answers[0].unreached.map((member) => member.name).join(", ");
       const later = unreached && `. Not reached yet: ${unreached}`;
       return changed(`Every member in reach has removed its tunnel to ${name}${later}`);
     }
-    await new Promise((done) => setTimeout(done, 1000));
+    await sleep(1000);
   }
   changed(
     `These members have not confirmed yet that they removed their tunnels to ${name}: ${[...new Set(waiting)].join(", ")}`,
@@ -122,14 +120,14 @@ export async function admins(client, world, mesh, changed, chosen = null) {
       chosen,
     ),
   );
-  const where =
-    "The root key, which makes admins, is not on this node. Do this where the mesh was created, or run `smeg-cli root use FILE` here first.";
+  const noRootKey =
+    "The root key, which appoints admins, is not on this node. Do this where the mesh was created, or run `smeg-cli root use FILE` here first.";
   open(
     `Admins of ${mesh.name}`,
     [
       h("p", {}, "Admins can invite and evict. A mesh should have two, in case one is lost."),
       table(rows, ["name", "since", "expires"], remove),
-      root && others.length ? add : h("p", { class: "hint" }, root ? "All members are admins." : where),
+      root && others.length ? add : h("p", { class: "hint" }, root ? "All members are admins." : noRootKey),
       root && rows.length > 1
         ? h(
             "button",
@@ -198,7 +196,7 @@ function forgetRoot(client, mesh, changed) {
 }
 
 export function rights(client, world, node, changed) {
-  const meshes = meshesOf(world, node);
+  const meshes = world.meshesOf(node);
   const tagsIn = (mesh) => node.rows.get(mesh).tags ?? [];
   const tagged = h("input", { name: "tags", placeholder: "server …", autocomplete: "off" });
   const pick = meshes.length > 1 ? meshField(meshes) : null;
@@ -230,101 +228,19 @@ export function rights(client, world, node, changed) {
     const change = (operation, body) =>
       client.request("POST", `/meshes/${mesh}/${operation}`, { node: node.id, ...body });
     const [before, after] = [tagsIn(mesh), splitWords(tags.toLowerCase())];
-    const given = after.filter((tag) => !before.includes(tag));
-    const taken = before.filter((tag) => !after.includes(tag));
-    if (given.length) await change("grants", { tags: given });
-    if (taken.length) await change("revocations", { tags: taken });
-    if ((given.length || taken.length) && !exit && !prefixes && !role) {
+    const added = after.filter((tag) => !before.includes(tag));
+    const removed = before.filter((tag) => !after.includes(tag));
+    if (added.length) await change("grants", { tags: added });
+    if (removed.length) await change("revocations", { tags: removed });
+    if ((added.length || removed.length) && !exit && !prefixes && !role) {
       close();
       return changed(`${node.name} has ${after.length ? `the tags ${after.join(", ")}` : "no tags"}`);
     }
     const body = { exit: exit === "on", prefixes: splitWords(prefixes) };
-    const now = await change(how, how === "grants" && role ? { ...body, role } : body);
-    const routes = now.prefixes.includes("::/0") ? "any route" : now.prefixes.join(", ") || "no routes";
+    const granted = await change(how, how === "grants" && role ? { ...body, role } : body);
+    const routes = granted.prefixes.includes("::/0") ? "any route" : granted.prefixes.join(", ") || "no routes";
     close();
-    changed(`${now.name} is a ${now.role}, may advertise ${routes}, and ${now.exit ? "can" : "cannot"} be an exit`);
-  });
-}
-
-export function rename(client, world, node, changed) {
-  const meshes = meshesOf(world, node);
-  const fields = [
-    meshes.length > 1 ? meshField(meshes) : null,
-    field(
-      "Alias",
-      h("input", { name: "alias", value: node.first.alias, maxlength: 63, pattern: LABEL, placeholder: node.name }),
-      "A second name. Leave it empty to remove it.",
-    ),
-    field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
-  ];
-  open("This node", fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
-    await client.request("PUT", `/meshes/${mesh}/alias`, { alias });
-    await client.request("PUT", `/meshes/${mesh}/description`, { description });
-    close();
-    changed("Saved; the other members know within a second");
-  });
-}
-
-export function services(client, world, node, changed) {
-  const meshes = meshesOf(world, node);
-  const withdraw = (mesh) => (row) =>
-    h(
-      "button",
-      {
-        type: "button",
-        class: "danger",
-        onclick: async () => {
-          await client.request("DELETE", `/meshes/${mesh}/services/${row.name}?protocol=${row.protocol}`);
-          close();
-          changed(`${row.name} is no longer announced`);
-        },
-      },
-      "Withdraw",
-    );
-  const known = meshes.filter((mesh) => node.rows.get(mesh.id).services.length);
-  const fields = [
-    ...known.map((mesh) =>
-      table(node.rows.get(mesh.id).services, ["name", "protocol", "port", "text"], withdraw(mesh.id)),
-    ),
-    meshes.length > 1 ? meshField(meshes) : null,
-    field("Name", h("input", { name: "name", required: true, maxlength: 15, placeholder: "http" })),
-    field("Port", h("input", { name: "port", type: "number", min: 1, max: 65535, required: true })),
-    field(
-      "Protocol",
-      choice("protocol", [
-        ["tcp", "tcp"],
-        ["udp", "udp"],
-      ]),
-    ),
-    field("Attributes (optional)", h("input", { name: "text", placeholder: "path=/" }), "Words with KEY=VALUE."),
-  ];
-  open("Services on this node", fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
-    const body = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
-    await client.request("PUT", `/meshes/${mesh}/services/${name}`, body);
-    close();
-    changed(`${name} is announced`);
-  });
-}
-
-export function newKey(client, world, node, changed) {
-  const meshes = meshesOf(world, node);
-  const fields = [
-    h("p", {}, "The address is derived from the key, so this node gets a new one. Names resolve to it."),
-    meshes.length > 1 ? meshField(meshes) : null,
-    field(
-      "The old address",
-      choice("overlap", [
-        ["86400", "works for another day"],
-        ["3600", "works for another hour"],
-        ["0", "ends at once"],
-        ["", "of the last change ends now; keep the present key"],
-      ]),
-    ),
-  ];
-  open("Replace the WireGuard key?", fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
-    const body = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
-    const { address, signer } = await client.request("POST", `/meshes/${mesh}/keys`, body);
-    close();
-    changed(`This node is at ${address} as soon as ${signer} has signed it`);
+    const can = granted.exit ? "can" : "cannot";
+    changed(`${granted.name} is a ${granted.role}, may advertise ${routes}, and ${can} be an exit`);
   });
 }

@@ -1,6 +1,6 @@
 // Paints the picture: circles for meshes, lines for tunnels, shapes for nodes, their marks, and the chosen path.
 
-import { labels } from "./labels.js";
+import { drawLabels } from "./labels.js";
 import { FILLED, inner, outline } from "./signs.js";
 
 const PULSE = 2600; // milliseconds for which a node pulses after an event
@@ -13,16 +13,16 @@ export function paint(graph) {
   context.clearRect(0, 0, canvas.width, canvas.height);
   const scale = camera.scale * ratio;
   context.setTransform(scale, 0, 0, scale, canvas.width / 2 - camera.x * scale, canvas.height / 2 - camera.y * scale);
-  graph.pixel = 1 / camera.scale;
+  graph.pixel = 1 / camera.scale; // the size of a pixel of the screen in the coordinates of the layout
   for (const hub of graph.hubs) drawHub(graph, hub);
-  links(graph);
+  drawTunnels(graph);
   drawNodes(graph);
   drawHighlightedPath(graph);
   context.setTransform(ratio, 0, 0, ratio, 0, 0);
-  labels(graph);
+  drawLabels(graph);
   const now = performance.now();
-  for (const [id, since] of graph.changed) if (now - since > PULSE) graph.changed.delete(id);
-  if (graph.changed.size && !graph.reducedMotion.matches) graph.draw();
+  for (const [id, since] of graph.pulsing) if (now - since > PULSE) graph.pulsing.delete(id);
+  if (graph.pulsing.size && !graph.reducedMotion.matches) graph.draw();
 }
 
 function drawHub(graph, hub) {
@@ -41,11 +41,11 @@ function drawHub(graph, hub) {
   context.setLineDash([]);
 }
 
-function links(graph) {
+function drawTunnels(graph) {
   const { context, positions } = graph;
   for (const hub of graph.hubs.filter((one) => !one.distant)) {
     const peers = hub.members.filter((member) => !member.client && !member.bridge && positions.has(member.id));
-    if (peers.length > 1 && peers.length <= CHORDS) lines(graph, "chord", 1, pairs(peers), positions);
+    if (peers.length > 1 && peers.length <= CHORDS) drawLines(graph, "chord", 1, pairs(peers));
   }
   const relayLines = new Path2D();
   for (const hub of graph.hubs) {
@@ -62,17 +62,17 @@ function links(graph) {
   context.lineWidth = 2.2 * Math.min(1.3, graph.pixel);
   context.strokeStyle = graph.colour("bridge-line");
   for (const hub of graph.hubs) {
-    for (const member of hub.members.filter((one) => one.bridge)) spoke(graph, positions.get(member.id), hub);
+    for (const member of hub.members.filter((one) => one.bridge)) drawSpoke(graph, positions.get(member.id), hub);
     if (!hub.distant) continue;
     context.setLineDash([7 * graph.pixel, 5 * graph.pixel]);
     const points = [...hub.bridges].map((id) => positions.get(id)).filter(Boolean);
-    for (const point of points) spoke(graph, point, hub);
-    if (!points.length) spoke(graph, edge(hub.from, hub), hub);
+    for (const point of points) drawSpoke(graph, point, hub);
+    if (!points.length) drawSpoke(graph, edge(hub.from, hub), hub);
     context.setLineDash([]);
   }
 }
 
-function lines(graph, colour, width, ends) {
+function drawLines(graph, colour, width, ends) {
   const { context, positions } = graph;
   const path = new Path2D();
   for (const [one, other] of ends) {
@@ -86,7 +86,7 @@ function lines(graph, colour, width, ends) {
 }
 
 // Draws a line from a bridge to the edge of a mesh.
-function spoke(graph, point, hub) {
+function drawSpoke(graph, point, hub) {
   if (!point) return;
   const to = edge(hub, point);
   graph.context.beginPath();
@@ -111,8 +111,8 @@ function drawNodes(graph) {
     inner(group.marks, node.state, point.x, point.y, radius);
   }
   const ground = graph.colour("ground");
-  const last = [...groups.values()].sort((one, other) => FILLED.has(other.state) - FILLED.has(one.state));
-  for (const { state, dim, shapes, marks } of last) {
+  const filledFirst = [...groups.values()].sort((one, other) => FILLED.has(other.state) - FILLED.has(one.state));
+  for (const { state, dim, shapes, marks } of filledFirst) {
     const colour = graph.colour(state);
     context.globalAlpha = dim ? 0.14 : 1;
     const far = graph.dense && graph.pixel > 1.1;
@@ -125,28 +125,28 @@ function drawNodes(graph) {
     context.stroke(marks);
   }
   context.globalAlpha = 1;
-  for (const node of graph.nodes) marks(graph, node);
+  for (const node of graph.nodes) drawMarks(graph, node);
 }
 
-function marks(graph, node) {
+function drawMarks(graph, node) {
   const point = graph.positions.get(node.id);
   if (!point) return;
   const { context } = graph;
   const radius = graph.radiusOf(node);
   const strong = Math.max(2, 2.2 * graph.pixel);
-  if (node.marks.has("self")) ring(graph, point, radius + 1.6 * strong, graph.colour("self"), strong);
-  if (node.marks.has("leader")) star(graph, point, radius);
-  if (node.id === graph.chosen) ring(graph, point, radius + 3.4 * strong, graph.colour("strong"), strong);
-  else if (node.id === graph.hovered) ring(graph, point, radius + 3 * strong, graph.colour("dim"), strong * 0.7);
-  const since = graph.changed.get(node.id);
+  if (node.marks.has("self")) drawRing(graph, point, radius + 1.6 * strong, graph.colour("self"), strong);
+  if (node.marks.has("leader")) drawStar(graph, point, radius);
+  if (node.id === graph.chosen) drawRing(graph, point, radius + 3.4 * strong, graph.colour("strong"), strong);
+  else if (node.id === graph.hovered) drawRing(graph, point, radius + 3 * strong, graph.colour("dim"), strong * 0.7);
+  const since = graph.pulsing.get(node.id);
   if (since === undefined) return;
   const progress = Math.min(1, (performance.now() - since) / PULSE);
   context.globalAlpha = 1 - progress;
-  ring(graph, point, radius + (6 + 30 * progress) * graph.pixel, graph.colour(node.state), 3 * graph.pixel);
+  drawRing(graph, point, radius + (6 + 30 * progress) * graph.pixel, graph.colour(node.state), 3 * graph.pixel);
   context.globalAlpha = 1;
 }
 
-function ring(graph, point, radius, colour, width) {
+function drawRing(graph, point, radius, colour, width) {
   const { context } = graph;
   context.beginPath();
   context.arc(point.x, point.y, radius, 0, 2 * Math.PI);
@@ -156,7 +156,7 @@ function ring(graph, point, radius, colour, width) {
 }
 
 // Draws the leader's star above its node.
-function star(graph, point, radius) {
+function drawStar(graph, point, radius) {
   const { context } = graph;
   const size = Math.max(radius * 0.85, 6.5 * graph.pixel);
   const y = point.y - radius - size * 1.25;
@@ -190,10 +190,10 @@ function drawHighlightedPath(graph) {
     context.stroke();
   }
   context.fillStyle = graph.colour("path");
-  for (let index = 1; index < points.length; index++) arrow(graph, points[index - 1], points[index]);
+  for (let index = 1; index < points.length; index++) drawArrow(graph, points[index - 1], points[index]);
 }
 
-function arrow(graph, from, to) {
+function drawArrow(graph, from, to) {
   const { context } = graph;
   const angle = Math.atan2(to.y - from.y, to.x - from.x);
   const [x, y] = [from.x * 0.4 + to.x * 0.6, from.y * 0.4 + to.y * 0.6];

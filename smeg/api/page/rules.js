@@ -1,9 +1,9 @@
-// Shows the rules that say who may reach whom, tries and applies other ones, and says which members enforce them.
+// Shows the rules that say who may reach whom, checks and applies new ones, and says which members enforce them.
 
 import { dialogElement, open } from "./dialog.js";
 import { Editor } from "./editor.js";
 import { changes, difference, enforcing, mistakes, currentRules } from "./rules_parts.js";
-import { h } from "./words.js";
+import { h, sleep } from "./words.js";
 
 const EXAMPLE = `# Members reach only what a rule allows. This one allows everything:
 allow:
@@ -23,16 +23,15 @@ const TRIAL = 60; // seconds
 const POLL_INTERVAL = 1000; // milliseconds between two polls of who enforces the rules
 const MANY_MEMBERS = 1000; // larger meshes are polled less often
 
-// The last line of rules says which version they change. So nobody overwrites the changes of others unnoticed.
+// The last line of the text names the version that it is based on, so that no admin overwrites another's change.
 const textOf = ({ text, version }) => text ?? EXAMPLE + (version ? `# version: ${version}\n` : "");
 const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
-const sleep = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export async function rules(client, mesh) {
   const dialog = new Rules(client, mesh, await client.get(`/meshes/${mesh.id}/rules`));
   dialog.open();
-  await dialog.follow();
+  await dialog.poll();
 }
 
 class Rules {
@@ -42,8 +41,8 @@ class Rules {
     this.mesh = mesh;
     this.path = `/meshes/${mesh.id}/rules`;
     this.present = present;
-    this.seen = null; // the text of which the user has seen what it would change
-    this.warned = ""; // the button that does what it warned of if it is pressed again
+    this.previewed = null; // the text whose effects the user has seen
+    this.warned = ""; // the button that has shown a warning, and acts if it is pressed again
     this.editor = new Editor("text", "Rules", () => this.#typed());
     this.state = h("div", { class: "standing", role: "status" });
     this.other = h("details", {});
@@ -71,16 +70,16 @@ class Rules {
     open(`Rules of ${this.mesh.name}`, fields, "Apply", act, false, more);
   }
 
-  // Shows news about the rules while the dialog is open.
-  async follow() {
+  // Keeps the dialog up to date while it is open.
+  async poll() {
     while (this.state.isConnected && dialogElement().open) {
       await sleep(this.present.members.length > MANY_MEMBERS ? 5 * POLL_INTERVAL : POLL_INTERVAL);
-      // If the API is away, the page says so.
+      // The page already shows when the API does not answer.
       await this.#refresh().catch(() => {});
     }
   }
 
-  // What the user has typed stays in this tab until it counts, even if the dialog or the page is closed.
+  // What the user has typed stays in this tab until it is in force, even if the dialog or the page is closed.
   get draft() {
     return sessionStorage.getItem(this.path);
   }
@@ -90,13 +89,13 @@ class Rules {
     else sessionStorage.setItem(this.path, text);
   }
 
-  // What the buttons do. `warned` says whether the press before was of the same button, and only led to a warning.
+  // The actions of the buttons. `warned` is true if the previous press, of the same button, only showed a warning.
 
   async check(text) {
     const found = await this.client.request("POST", `${this.path}/check`, { text });
     const lines = found.mistakes.map((mistake) => mistake.line);
     this.editor.mark(lines);
-    this.seen = lines.length ? null : text;
+    this.previewed = lines.length ? null : text;
     const choose = (line) => this.editor.choose(line);
     this.result.replaceChildren(...(lines.length ? mistakes : changes)(found, choose));
     return found;
@@ -104,7 +103,7 @@ class Rules {
 
   // If somebody gains or loses anything, the first press shows that, and the second one applies the rules.
   async apply(text, warned, isTrial) {
-    if (this.seen !== text) {
+    if (this.previewed !== text) {
       const found = await this.check(text);
       if (found.mistakes.length) return;
       if ([found.changes, found.unable, found.warnings, found.moved].some((rows) => rows.length)) {
@@ -155,24 +154,24 @@ class Rules {
 
   #typed() {
     this.draft = this.editor.value;
-    this.seen = null;
+    this.previewed = null;
     this.warned = "";
     this.result.replaceChildren();
     this.#show();
   }
 
-  // Takes in the rules that the mesh has now. What the user has typed stays.
+  // Fetches the current rules of the mesh. The user's text is kept.
   async #refresh() {
     const found = await this.client.get(this.path);
     const before = this.present;
-    if (found.version < before.version) return; // an answer that was overtaken
+    if (found.version < before.version) return; // a newer answer came first
     this.present = found;
     if (isSame(this.editor.value, textOf(found)) && !found.trial_until) this.draft = null;
     if (this.draft === null) this.editor.value = textOf(found);
     if (!isSame(textOf(found), textOf(before))) {
-      // What would change is a comparison with the rules before.
-      if (this.seen !== null) this.result.replaceChildren();
-      this.seen = null;
+      // The preview was a comparison with the previous rules.
+      if (this.previewed !== null) this.result.replaceChildren();
+      this.previewed = null;
       if (before.trial_until && !found.trial_until) this.result.replaceChildren("The former rules are back.");
     }
     this.#show();

@@ -1,11 +1,10 @@
 // The parts of the dialog about rules: what is wrong with them, what they change for whom, and who enforces them.
 
-import { commands } from "./attention.js";
-import { clock, collator, count, h } from "./words.js";
+import { clock, collator, commands, count, h } from "./words.js";
 
-const SHOWN = 40; // changes, and names, that are listed
+const SHOWN = 40; // the most changes, or names, in a list
 
-// Says which rules count now.
+// Says which rules are in force.
 export function currentRules({ text, version, by, signed, trial_until: until }) {
   if (text === null) return h("p", {}, h("b", {}, "No rules. "), "All members reach everything.");
   if (until) return h("p", {}, h("b", {}, `Version ${version} is on trial`), ` until ${clock(until)}`);
@@ -13,7 +12,7 @@ export function currentRules({ text, version, by, signed, trial_until: until }) 
   return h("p", {}, h("b", {}, `Version ${version}`), ` by ${by || "an admin"}, ${when}`);
 }
 
-// Shows the present rules beside others that somebody is writing.
+// Shows the rules that are in force beside the user's unapplied text.
 export const difference = ({ text, version }, present, replace) => [
   h("summary", {}, "Your text is not applied yet. ", text === null ? "Show an example" : `Show version ${version}`),
   h("pre", {}, present),
@@ -78,7 +77,7 @@ export function enforcing({ text, version, members, unproven = [], gone, lost_by
     return part;
   });
   const notes = [
-    lost.length ? `${lost.join(", ")} signed version ${version} at the same time. Those rules do not count.` : "",
+    lost.length ? `${lost.join(", ")} signed version ${version} at the same time. Those rules are not in force.` : "",
     ...unproven.map((sentence) => `${sentence[0].toUpperCase()}${sentence.slice(1)}.`),
     gone.length ? `The rules name members that have left: ${gone.join(", ")}.` : "",
   ];
@@ -96,7 +95,7 @@ export function enforcing({ text, version, members, unproven = [], gone, lost_by
   ];
 }
 
-// Members by their names, those with the same problem together.
+// The names of members, grouped by their problem.
 function names(rows) {
   const groups = new Map();
   for (const { name, problem } of rows) {

@@ -1,26 +1,24 @@
 // Lists the networks that members share, and shares those of this host.
 
-import { close, field, LABEL, open } from "./dialog.js";
+import { close, field, LABEL, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
-import { errorText, h } from "./words.js";
+import { h } from "./words.js";
 
 export async function shares(client, changed) {
   const { shares: rows, meshes } = await client.get("/shares");
-  const button = (label, method, path, message) => {
-    const act = async () => {
-      await client.request(method, path);
-      close();
-      changed(message);
-    };
-    return h("button", { type: "button", onclick: () => act().catch((error) => changed(errorText(error))) }, label);
-  };
-  const switchOfMesh = ({ name, id, ipv4_for_all: all }) => {
+  const button = (label, method, path, message) =>
+    requestButton(
+      label,
+      () => client.request(method, path),
+      () => changed(message),
+    );
+  const ipv4Button = ({ name, id, ipv4_for_all: all }) => {
     const path = `/meshes/${id}/ipv4`;
-    const on = () => button(`Give all members of ${name} IPv4 addresses`, "PUT", path, "All members get some");
-    const off = () => button(`Take back the IPv4 addresses of ${name}`, "DELETE", path, "They are taken back");
+    const on = () => button(`Give all members of ${name} IPv4 addresses`, "PUT", path, "All members get IPv4 addresses");
+    const off = () => button(`Take back the IPv4 addresses of ${name}`, "DELETE", path, "The IPv4 addresses were taken back");
     return h("p", {}, all ? off() : on());
   };
-  const end = ({ network, state }) =>
+  const stopButton = ({ network, state }) =>
     state === "self"
       ? button("Stop sharing", "DELETE", `/shares?network=${encodeURIComponent(network)}`, `${network} is not shared`)
       : null;
@@ -30,19 +28,19 @@ export async function shares(client, changed) {
     [
       h("p", {}, "All members can reach these networks, such as an office, through the node that shares them."),
       rows.length
-        ? table(rows, ["network", "range", "name", "site", "mesh", "state"], end)
+        ? table(rows, ["network", "range", "name", "site", "mesh", "state"], stopButton)
         : h("p", { class: "hint" }, "No member shares a network."),
-      ...meshes.map(switchOfMesh),
+      ...meshes.map(ipv4Button),
       field("Share a network of this host", h("input", networkInput)),
       field(
         "Other addresses",
         h("input", { name: "range", placeholder: "10.201.0.0/24", autocomplete: "off" }),
-        "Members also reach the machines there at these. Needed only if the network is also somewhere else.",
+        "A second range for the same machines. You need it only if another site uses the same network.",
       ),
       field(
         "Site",
         h("input", { name: "site", pattern: LABEL, autocomplete: "off" }),
-        "A name for the place. Machines that share the same network at the same site replace each other.",
+        "A name for the location. Machines that share the same network at the same site take over from each other.",
       ),
     ],
     "Share",

@@ -7,7 +7,7 @@ export const STATES = {
   quarantined: "gets no traffic until an admin decides",
 };
 
-export const KINDS = { peer: "peer", client: "client", bridge: "bridge", exit: "exit" };
+export const KINDS = ["peer", "client", "bridge", "exit"];
 
 export function kindOf(node) {
   if (node.marks.has("bridge")) return "bridge";

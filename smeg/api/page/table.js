@@ -18,7 +18,7 @@ export const COLUMNS = [
     ...text("state"),
     cell: (line) => [glyph(kindOf(line.node), line.row.state), h("span", {}, line.row.state)],
   },
-  { name: "name", title: "Name", ...text("name"), cell: named },
+  { name: "name", title: "Name", ...text("name"), cell: nameCell },
   { name: "address", title: "Address", ...text("address"), mono: true },
   { name: "mesh", title: "Mesh", value: (line) => line.mesh.name, compare: collator.compare },
   { name: "path", title: "Path", value: (line) => path(line.row), compare: collator.compare },
@@ -42,7 +42,7 @@ export const COLUMNS = [
   { name: "sent", title: "Sent", ...number((line) => line.row.sent, bytes) },
 ];
 
-function named(line) {
+function nameCell(line) {
   const marks = ["self", "leader", "bridge", "exit"].filter((mark) =>
     mark === "leader" ? line.row.leader : line.node.marks.has(mark),
   );
@@ -71,9 +71,9 @@ export class Table {
     this.body = h("div", { class: "rows", role: "rowgroup" });
     this.none = h("p", { class: "none", hidden: true }, "No member matches.");
     container.append(this.head, this.body, this.none);
-    container.addEventListener("scroll", () => this.#later());
-    container.addEventListener("keydown", (event) => this.#key(event));
-    new ResizeObserver(() => this.#later()).observe(container);
+    container.addEventListener("scroll", () => this.#scheduleRender());
+    container.addEventListener("keydown", (event) => this.#onKey(event));
+    new ResizeObserver(() => this.#scheduleRender()).observe(container);
   }
 
   get height() {
@@ -107,9 +107,9 @@ export class Table {
 
   // Filters and sorts the lines. `matching` gets the ids of their nodes, or null for all.
   arrange() {
-    const wanted = this.filter.toLowerCase().split(/\s+/).filter(Boolean).map(test);
+    const filters = this.filter.toLowerCase().split(/\s+/).filter(Boolean).map(filterFor);
     const found = this.lines.filter(
-      (line) => (!this.states.size || this.states.has(line.row.state)) && wanted.every((one) => one(line)),
+      (line) => (!this.states.size || this.states.has(line.row.state)) && filters.every((one) => one(line)),
     );
     const { column, down } = this.sort;
     const keyed = found.map((line) => [column.value(line), line]);
@@ -118,10 +118,10 @@ export class Table {
         (down ? -1 : 1) * column.compare(one, other) || collator.compare(a.row.name, b.row.name),
     );
     this.shown = keyed.map(([, line]) => line);
-    this.matching = wanted.length || this.states.size ? new Set(this.shown.map((line) => line.node.id)) : null;
+    this.matching = filters.length || this.states.size ? new Set(this.shown.map((line) => line.node.id)) : null;
     this.container.setAttribute("aria-rowcount", this.shown.length + 1);
     this.none.hidden = this.shown.length > 0 || !this.lines.length;
-    this.#later();
+    this.#scheduleRender();
   }
 
   choose(id, reveal = true) {
@@ -132,7 +132,7 @@ export class Table {
       if (at * this.height < this.container.scrollTop) this.container.scrollTop = at * this.height;
       else if (at * this.height > this.container.scrollTop + room) this.container.scrollTop = at * this.height - room;
     }
-    this.#later();
+    this.#scheduleRender();
   }
 
   #header(column) {
@@ -160,14 +160,14 @@ export class Table {
     this.arrange();
   }
 
-  #later() {
+  #scheduleRender() {
     this.pending ??= requestAnimationFrame(() => {
       this.pending = null;
-      this.#fill();
+      this.#render();
     });
   }
 
-  #fill() {
+  #render() {
     const first = Math.max(0, Math.floor(this.container.scrollTop / this.height) - OVERSCAN);
     const last = Math.min(
       this.shown.length,
@@ -202,7 +202,7 @@ export class Table {
     return element;
   }
 
-  #key(event) {
+  #onKey(event) {
     const page = Math.floor(this.container.clientHeight / this.height) - 2;
     const by = { ArrowDown: 1, ArrowUp: -1, PageDown: page, PageUp: -page, Home: -Infinity, End: Infinity }[event.key];
     if (by === undefined || !this.shown.length) return;
@@ -214,7 +214,7 @@ export class Table {
 }
 
 // Turns a word of the filter into a test for a line.
-function test(word) {
+function filterFor(word) {
   const [, field, value] = word.match(/^(state|role|mesh|is|tag):(.+)$/) ?? [];
   if (field === "is") return (line) => line.node.marks.has(value);
   if (field === "tag") return (line) => line.row.tags?.includes(value);

@@ -34,8 +34,10 @@ export function path(row) {
 // An error of the API in one line, with what to do about it.
 export const errorText = (error) => [error.message, error.hint].filter(Boolean).join(". ");
 
-// The words of a text that somebody typed, with blanks or commas between them.
+// Splits typed text at blanks and commas.
 export const splitWords = (text) => text.split(/[\s,]+/).filter(Boolean);
+
+export const sleep = (milliseconds) => new Promise((done) => setTimeout(done, milliseconds));
 
 export const count = (number) => number.toLocaleString("en");
 
@@ -53,6 +55,9 @@ export function h(tag, properties = {}, ...children) {
   element.append(...children.flat().filter((child) => child !== undefined && child !== null && child !== false));
   return element;
 }
+
+// Formats the commands in a text, which are in backticks, as code.
+export const commands = (text) => text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
 
 export const byId = (id) => document.getElementById(id);
 

@@ -7,12 +7,12 @@ export class World {
   constructor() {
     this.status = null;
     this.meshes = [];
-    this.nodes = new Map(); // by node id
+    this.nodes = new Map(); // by node id: {id, name, state, marks, rows by mesh id, first: the first of these rows}
     this.devices = []; // devices without smeg-node, each behind a peer
     this.distantMeshes = []; // meshes that this node is not in: {name, from, bridges: [node id or name]}
     this.events = []; // newest first
     this.traffic = new Map(); // by node id: {at: [], received: [], sent: []}
-    this.fetched = 0;
+    this.fetched = 0; // the time of the last update, in milliseconds since 1970
   }
 
   // `members` has one answer of the API for each mesh, in the order of `meshes`.
@@ -39,12 +39,12 @@ export class World {
     this.devices = meshes.flatMap((mesh, index) =>
       (members[index].statics ?? []).map((row) => ({ ...row, mesh: mesh.id })),
     );
-    this.distantMeshes = this.#beyond(routes);
+    this.distantMeshes = this.#findDistantMeshes(routes);
     for (const node of nodes.values()) this.#sample(node, now);
   }
 
   // Marks the nodes that lead out of their mesh, and returns the meshes beyond them.
-  #beyond(routes) {
+  #findDistantMeshes(routes) {
     const ids = new Map(this.meshes.map((mesh) => [mesh.name, mesh.id]));
     const found = new Map();
     for (const route of routes) {
@@ -95,16 +95,20 @@ export class World {
     return [...this.nodes.values()].find((node) => node.marks.has("self"));
   }
 
+  meshesOf(node) {
+    return this.meshes.filter((mesh) => node.rows.has(mesh.id));
+  }
+
   meshName(id) {
     return this.meshes.find((mesh) => mesh.id === id)?.name ?? id;
   }
 }
 
-const ORDER = ["quarantined", "pruned", "daemon-down", "alive"];
+const WORST_TO_BEST = ["quarantined", "pruned", "daemon-down", "alive"];
 
 // The state of a node in several meshes is the best one, as in `smeg-cli get-graph`.
 function bestState(states) {
-  return ORDER.findLast((state) => states.includes(state)) ?? "alive";
+  return WORST_TO_BEST.findLast((state) => states.includes(state)) ?? "alive";
 }
 
 // The path with the fewest tunnels. Peers of a mesh reach each other, and clients the peers in their `via`.

@@ -1,0 +1,81 @@
+// The dialogs that change this node: its alias and description, its services, and its WireGuard key.
+
+import { choice, close, field, LABEL, meshField, open, requestButton } from "./dialog.js";
+import { table } from "./lookups.js";
+import { h } from "./words.js";
+
+export function editAlias(client, world, node, changed) {
+  const meshes = world.meshesOf(node);
+  const fields = [
+    meshes.length > 1 ? meshField(meshes) : null,
+    field(
+      "Alias",
+      h("input", { name: "alias", value: node.first.alias, maxlength: 63, pattern: LABEL, placeholder: node.name }),
+      "A second name. Leave it empty to remove it.",
+    ),
+    field("Description", h("input", { name: "description", value: node.first.description, maxlength: 256 })),
+  ];
+  open("This node", fields, "Save", async ({ mesh = meshes[0].id, alias, description }) => {
+    await client.request("PUT", `/meshes/${mesh}/alias`, { alias });
+    await client.request("PUT", `/meshes/${mesh}/description`, { description });
+    close();
+    changed("Saved; the other members know within a second");
+  });
+}
+
+export function editServices(client, world, node, changed) {
+  const meshes = world.meshesOf(node);
+  const withdraw = (mesh) => (row) =>
+    requestButton(
+      "Withdraw",
+      () => client.request("DELETE", `/meshes/${mesh}/services/${row.name}?protocol=${row.protocol}`),
+      () => changed(`${row.name} is no longer announced`),
+      "danger",
+    );
+  const withServices = meshes.filter((mesh) => node.rows.get(mesh.id).services.length);
+  const fields = [
+    ...withServices.map((mesh) =>
+      table(node.rows.get(mesh.id).services, ["name", "protocol", "port", "text"], withdraw(mesh.id)),
+    ),
+    meshes.length > 1 ? meshField(meshes) : null,
+    field("Name", h("input", { name: "name", required: true, maxlength: 15, placeholder: "http" })),
+    field("Port", h("input", { name: "port", type: "number", min: 1, max: 65535, required: true })),
+    field(
+      "Protocol",
+      choice("protocol", [
+        ["tcp", "tcp"],
+        ["udp", "udp"],
+      ]),
+    ),
+    field("Attributes (optional)", h("input", { name: "text", placeholder: "path=/" }), "Words with KEY=VALUE."),
+  ];
+  open("Services on this node", fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
+    const body = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
+    await client.request("PUT", `/meshes/${mesh}/services/${name}`, body);
+    close();
+    changed(`${name} is announced`);
+  });
+}
+
+export function rotateKey(client, world, node, changed) {
+  const meshes = world.meshesOf(node);
+  const fields = [
+    h("p", {}, "The address is derived from the key, so this node gets a new one. Names resolve to it."),
+    meshes.length > 1 ? meshField(meshes) : null,
+    field(
+      "The old address",
+      choice("overlap", [
+        ["86400", "works for another day"],
+        ["3600", "works for another hour"],
+        ["0", "ends at once"],
+        ["", "of the last change ends now; keep the current key"],
+      ]),
+    ),
+  ];
+  open("Replace the WireGuard key?", fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
+    const body = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
+    const { address, signer } = await client.request("POST", `/meshes/${mesh}/keys`, body);
+    close();
+    changed(`This node is at ${address} as soon as ${signer} has signed it`);
+  });
+}

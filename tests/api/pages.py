@@ -1,0 +1,66 @@
+"""Opens the web page in a browser, and finds its parts."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from tests.api.api_service import Service
+from tests.nodes import PATIENCE, wait_for
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser, Locator, Page
+
+
+@contextmanager
+def opened(browser: Browser, api: Service, animated: bool = False, refused: Collection[int] = ()) -> Iterator[Page]:
+    """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
+    the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
+    a processor busy."""
+    context = browser.new_context(
+        viewport={"width": 1440, "height": 900}, reduced_motion="no-preference" if animated else "reduce"
+    )
+    context.set_default_timeout(20_000 * PATIENCE)
+    page = context.new_page()
+    errors: list[str] = []
+    page.on("pageerror", lambda error: errors.append(str(error)))
+    page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
+    page.on(
+        "request", lambda request: None if request.url.startswith((api.url, "data:")) else errors.append(request.url)
+    )
+    page.goto(f"{api.url}/#token={api.token}")
+    page.wait_for_selector("#live.good")
+    yield page
+    context.close()
+    assert [error for error in errors if not any(f"status of {status} " in error for status in refused)] == []
+
+
+def until(page: Page, condition: str) -> None:
+    """Wait until the condition holds in the page. The browser driver's own wait does not work here, because it needs
+    something that the page's Content-Security-Policy forbids."""
+    wait_for(condition, lambda: bool(page.evaluate(condition)), 20)
+
+
+def row(page: Page, name: str) -> Locator:
+    return page.locator(".rows .row", has=page.locator(".cell.name", has_text=re.compile(rf"^{name}")))
+
+
+def wait_for_message(page: Page, words: str) -> None:
+    """Wait for a message of the kind that disappears after some seconds. Call this before waiting for anything else."""
+    page.locator("#toasts").get_by_text(words, exact=True).wait_for()
+
+
+def open_rules(page: Page) -> None:
+    page.get_by_role("button", name="More…").click()
+    page.get_by_role("button", name="Rules Who may").click()
+    rules_text(page).wait_for()
+
+
+def rules_text(page: Page) -> Locator:
+    return page.get_by_role("textbox", name="Rules")
+
+
+def press(page: Page, name: str) -> None:
+    page.locator("dialog").get_by_role("button", name=name, exact=True).click()
