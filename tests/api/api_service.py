@@ -72,10 +72,20 @@ class Service:
         status, _, data = self.send(method, path, body, {"Authorization": f"Bearer {self.token}", **kind})
         return status, json.loads(data)
 
-    def get(self, path: str) -> Any:
-        status, answer = self.ask("GET", path)
+    def does(self, method: str, path: str, content: object = None) -> Any:
+        """The answer to a request that must have the status 200."""
+        status, answer = self.ask(method, path, content)
         assert status == 200, answer
         return answer
+
+    def get(self, path: str) -> Any:
+        return self.does("GET", path)
+
+    def refuses(self, method: str, path: str, content: object = None) -> tuple[int, str]:
+        """The status and the error code of a request that must fail."""
+        status, answer = self.ask(method, path, content)
+        assert answer["error"]["message"]
+        return status, answer["error"]["code"]
 
 
 @contextmanager

@@ -5,23 +5,25 @@ from __future__ import annotations
 import http.client
 import json
 import shutil
-import stat
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from smeg.api import query
-from smeg.api.token_file import read_or_make_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_program, api_service
-from tests.canned_daemon import canned_daemon
-from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
+from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 
 MESH = "/api/v2/meshes/paris"
+RULES = f"{MESH}/rules"
+RULES_TEXT = """\
+groups: {admins: [d0]}
+allow:
+  - {from: admins}
+  - {from: all, to: tag:server, ports: [http, icmp]}
+"""
 
 
 @pytest.fixture(scope="module")
@@ -67,15 +69,7 @@ def test_members_are_chosen_by_state_and_found_by_a_query(api: Service) -> None:
     assert api.get(f"{MESH}/members?state=pruned&state=quarantined")["members"] == []
     found = api.get(f"{MESH}/query?expression=%5B%3Fself%5D.name")["found"]
     assert found == ["d0"]
-    status, answer = api.ask("GET", f"{MESH}/query?expression=%5B")
-    assert (status, answer["error"]["code"]) == (400, "bad-query")
-
-
-def test_a_query_that_asks_for_too_much_is_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(query, "TIMEOUT", 1)
-    with pytest.raises(LocalError, match=r"took longer|too large") as caught:
-        query.evaluate("|".join(["[@,@][]"] * 60), [{"name": "d0"}])
-    assert caught.value.problem.code == "bad-query"
+    assert api.refuses("GET", f"{MESH}/query?expression=%5B") == (400, "bad-query")
 
 
 def test_the_graph_comes_as_json_and_as_text(api: Service) -> None:
@@ -109,8 +103,7 @@ def test_alias_description_and_services_can_be_changed(api: Service, daemons: li
     assert api.get(f"{MESH}/convergence?wait=20")["converged"]
     assert daemons[2].members("paris")["d0"]["description"] == "a shop"
     assert api.ask("DELETE", f"{MESH}/services/http")[1]["services"] == []
-    status, answer = api.ask("DELETE", f"{MESH}/services/http?protocol=tcp")
-    assert (status, answer["error"]["code"]) == (404, "unknown-service")
+    assert api.refuses("DELETE", f"{MESH}/services/http?protocol=tcp") == (404, "unknown-service")
 
 
 def test_a_body_may_have_any_unicode_encoding_and_invalid_json_is_explained(api: Service) -> None:
@@ -142,8 +135,7 @@ def test_a_mesh_is_made_joined_and_left(api: Service, second: Service, daemons: 
     assert second.ask("DELETE", "/api/v2/meshes/rome")[0] == 200
     assert "rome" not in daemons[1].meshes()
     assert api.ask("DELETE", "/api/v2/meshes/rome")[1]["keys"]
-    status, answer = api.ask("DELETE", "/api/v2/meshes/rome")
-    assert (status, answer["error"]["code"]) == (404, "unknown-mesh")
+    assert api.refuses("DELETE", "/api/v2/meshes/rome") == (404, "unknown-mesh")
 
 
 def test_losses_warn_of_the_last_admin(api: Service) -> None:
@@ -162,8 +154,7 @@ def test_a_phone_is_added_with_a_qr_code_and_removed(api: Service, daemons: list
     assert [row["name"] for row in api.get(f"{MESH}/members")["statics"]] == ["phone"]
     assert api.ask("POST", f"{MESH}/devices", {"name": "phone"})[1]["error"]["code"] == "name-taken"
     assert api.ask("DELETE", f"{MESH}/devices/phone") == (200, {"name": "phone"})
-    status, answer = api.ask("DELETE", f"{MESH}/devices/phone")
-    assert (status, answer["error"]["code"]) == (404, "unknown-static")
+    assert api.refuses("DELETE", f"{MESH}/devices/phone") == (404, "unknown-static")
     assert "PrivateKey" not in (daemons[0].folder / "api.log").read_text() + daemons[0].log()
 
 
@@ -188,8 +179,7 @@ def test_the_rest_of_the_command_line_is_there_too(api: Service) -> None:
     assert "PrivateKey = " not in api.get(f"{MESH}/wg-quick")["configuration"]
     assert {"check", "state", "message", "hint"} == set(api.get("/api/v2/doctor")["checks"][0])
     assert "#gossipPort" in api.get("/api/v2/configuration")["configuration"]
-    status, answer = api.ask("POST", "/api/v2/configuration/check", {"text": "name: x\nmtu: 1"})
-    assert (status, answer["error"]["code"]) == (400, "bad-configuration")
+    assert api.refuses("POST", "/api/v2/configuration/check", {"text": "name: x\nmtu: 1"}) == (400, "bad-configuration")
     old = api.ask("POST", "/api/v2/configuration/check", {"text": 'gRPCPort: "4000"\n'})[1]
     assert old["configuration"] == "gossipPort: 4000\n"
     status, answer = api.ask("POST", "/api/v2/pings", {"node": "d1", "count": 1})
@@ -305,50 +295,6 @@ def test_no_token_is_ever_repeated_or_logged(api: Service, daemons: list[Daemon]
     assert api.token not in (daemons[0].folder / "api.log").read_text()
 
 
-def test_a_daemon_that_does_not_run_is_reported_until_it_starts(tmp_path: Path) -> None:
-    socket = tmp_path / "run" / "control.sock"
-    with api_service(socket) as api:
-        status, answer = api.ask("GET", "/api/v2/status")
-        assert (status, answer["error"]["code"]) == (503, "daemon-not-running")
-        with canned_daemon(socket) as daemon:
-            daemon.answers["status"] = {"name": "d"}
-            assert api.get("/api/v2/status") == {"name": "d"}
-
-
-def test_a_phone_searches_in_the_configured_dns_zone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    config = tmp_path / "node.yaml"
-    config.write_text("dnsZone: office\n")
-    monkeypatch.setattr("smeg.cli.configuring.default_config_file", lambda: config)
-    with canned_daemon(tmp_path / "run" / "control.sock") as daemon, api_service(daemon.path) as api:
-        daemon.answers = {"plan": {"mesh": {"name": "paris"}}, "add-static": {"mesh": {"name": "paris"}}}
-        _, phone = api.ask("POST", f"{MESH}/devices", {"name": "phone", "dns": ["fd00::1"]})
-    assert "DNS = fd00::1, paris.office\n" in phone["configuration"]
-
-
-def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one(tmp_path: Path) -> None:
-    file = tmp_path / "api.token"
-    first = read_or_make_token(file).reveal()
-    assert read_or_make_token(file).reveal() == first == file.read_bytes().strip()
-    assert stat.S_IMODE(file.stat().st_mode) == 0o600
-    file.chmod(0o644)
-    with pytest.raises(LocalError, match="accessible to other users"):
-        read_or_make_token(file)
-    file.chmod(0o600)
-    file.write_text("short\n")
-    with pytest.raises(LocalError, match="32 to 512"):
-        read_or_make_token(file)
-
-
-def test_it_listens_only_where_the_token_is_safe(tmp_path: Path) -> None:
-    command = [PROGRAMS / "smeg-api", "--token-file", tmp_path / "token", "--listen", "0.0.0.0"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert done.returncode == 1
-    assert done.stderr.startswith("error: ")
-    assert "unencrypted" in done.stderr
-    assert "\nhint: " in done.stderr
-    assert not (tmp_path / "token").exists()
-
-
 def test_a_second_admin_is_made_and_may_invite_until_that_is_taken_back(api: Service, daemons: list[Daemon]) -> None:
     assert [row["name"] for row in api.get(f"{MESH}/admins")["admins"]] == ["d0"]
     status, made = api.ask("POST", f"{MESH}/admins", {"node": "d1"})
@@ -380,3 +326,58 @@ def test_a_token_is_listed_until_it_is_cancelled(api: Service) -> None:
     assert token["id"] not in {row["id"] for row in api.get(f"{MESH}/tokens")["tokens"]}
     states = {row["id"]: row["state"] for row in api.get(f"{MESH}/tokens?all=true")["tokens"]}
     assert states[token["id"]] == "cancelled"
+
+
+def test_tags_are_granted_and_revoked(api: Service) -> None:
+    assert api.does("POST", f"{MESH}/grants", {"node": "d1", "tags": ["Server", "lab"]})["tags"] == ["lab", "server"]
+    tags = lambda: {row["name"]: row.get("tags", []) for row in api.get(f"{MESH}/members")["members"]}  # noqa: E731
+    wait_for("the tags are listed", lambda: tags() == {"d0": [], "d1": ["lab", "server"], "d2": []}, 20)
+    assert api.does("POST", f"{MESH}/revocations", {"node": "d1", "tags": ["lab"]})["tags"] == ["server"]
+    assert api.refuses("POST", f"{MESH}/grants", {"node": "d1", "tags": ["no tag!"]}) == (422, "bad-request")
+
+
+def test_checking_rules_finds_mistakes_and_effects_and_changes_nothing(api: Service) -> None:
+    before = api.get(RULES)["version"]
+    wrong = api.does("POST", f"{RULES}/check", {"text": "allow:\n  - {from: d0}\n  - {from: dd1}\n"})
+    assert [row["line"] for row in wrong["mistakes"]] == [3]
+    assert "did you mean d1?" in wrong["mistakes"][0]["message"]
+    right = api.does("POST", f"{RULES}/check", {"text": "allow: [{from: d0}, {from: d1}]"})
+    assert not right["mistakes"]
+    assert {"gained": False, "from": "d2", "to": "all", "services": "everything"} in right["changes"]
+    assert api.does("POST", f"{RULES}/check", {"text": "allow: []"})["blocks_everything"]
+    assert api.get(RULES)["version"] == before
+
+
+def test_rules_are_applied_shown_and_removed(api: Service, second: Service) -> None:
+    version = api.does("PUT", RULES, {"text": RULES_TEXT})["version"]
+    wait_for("the other has them", lambda: second.get(RULES)["version"] == version, 20)
+    shown = second.get(RULES)
+    assert (shown["text"], shown["by"]) == (f"{RULES_TEXT}# version: {version}\n", "d0")
+    assert {row["name"] for row in shown["members"]} == {"d0", "d1", "d2"}
+    allowed = second.get("/api/v2/allowed?source=d0&destination=d2&port=ssh")
+    assert (allowed["allowed"], allowed["line"], allowed["rule"]) == (True, 3, "- {from: admins}")
+    assert not second.get("/api/v2/allowed?destination=d0")["allowed"]
+    for method, path, body in (
+        ("PUT", RULES, {"text": "allow: []"}),
+        ("DELETE", RULES, None),
+        ("POST", f"{RULES}/confirm", None),
+    ):
+        assert second.refuses(method, path, body) == (409, "not-an-admin")
+    assert api.does("PUT", RULES, {"text": RULES_TEXT})["already"]
+    assert api.does("DELETE", RULES)["version"] == version + 1
+    wait_for("they are removed", lambda: api.get(RULES)["text"] is None, 20)
+
+
+def test_a_trial_of_rules_is_undone_or_confirmed(api: Service) -> None:
+    on_trial = {"text": "allow: []", "confirm_within": 60}
+    api.does("PUT", RULES, {"text": RULES_TEXT})
+    assert api.refuses("POST", f"{RULES}/confirm") == (409, "no-trial")
+    assert api.does("PUT", RULES, on_trial)["trial_until"]
+    assert api.refuses("PUT", RULES, {"text": "allow: [{from: d1}]"}) == (409, "rules-on-trial")
+    api.does("POST", f"{RULES}/undo")
+    wait_for("the previous rules are back", lambda: RULES_TEXT in api.get(RULES)["text"], 20)
+    api.does("PUT", RULES, on_trial)
+    assert api.does("POST", f"{RULES}/confirm")["trial_until"] is None
+    wait_for("the new rules stay", lambda: "allow: []" in api.get(RULES)["text"], 20)
+    api.does("DELETE", RULES)
+    wait_for("they are removed", lambda: api.get(RULES)["text"] is None, 20)

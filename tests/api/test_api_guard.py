@@ -235,5 +235,4 @@ def test_it_runs_as_a_user_who_has_nothing_but_the_control_group(daemon: CannedD
                 assert api.get(PATH) == {"meshes": []}
                 assert (own / "api.token").stat().st_uid == NOBODY
             with api_program(own, canned.path, user=(NOBODY, NOBODY)) as api:
-                status, answer = api.ask("GET", PATH)
-                assert (status, answer["error"]["code"]) == (503, "no-permission")
+                assert api.refuses("GET", PATH) == (503, "no-permission")
