@@ -1,9 +1,12 @@
-"""The actor that asks the router to keep ports open for this host. Each mesh gets the public endpoints to publish."""
+"""The actor that asks the router to keep ports open for this host. Each mesh gets the public endpoints to publish.
+
+`smeg/edges/system/port_mapping.py` talks to the router. That blocks, so it runs in a thread of its own.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from math import inf
 
@@ -18,20 +21,20 @@ from smeg.edges.system.port_mapping import PortMappings
 from smeg.edges.system.router import OwnPort, listen_for_announcements
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import LocalError, Problem
+from smeg.schedule import Schedule
 
-RETRY_FIRST, RETRY_MAX = 15.0, 300.0
-"""seconds until a router that did not open the ports is asked again. The time doubles with each failure, up to the
-second value."""
+FIRST_RETRY = 15.0
+"""seconds until a router that did not open the ports is asked again. The time doubles with each failure."""
+LONGEST_RETRY = 300.0
 REQUEST_DELAY = 0.5
 """seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
 @dataclass(frozen=True, slots=True)
 class RouterAnswered:
-    endpoints: Mapping[OwnPort, Endpoint]
-    renew_after: float
-    """seconds until the router has to be asked again."""
-    problem: Problem | None = None
+    """The finished call of `PortMappings.keep_open`."""
+
+    call: Future[dict[OwnPort, Endpoint]]
 
 
 class PortMappingActor(Actor):
@@ -47,11 +50,11 @@ class PortMappingActor(Actor):
         """The UDP ports of the tunnels, by mesh."""
         self._published: dict[str, tuple[Endpoint, Endpoint] | None] = {}
         """The endpoints of gossip and of the tunnels, by mesh. None if the ports are not open."""
-        self._request_at: float | None = None
+        self._request_at = inf
         self._is_waiting = False
-        self._backoff = Backoff(None, RETRY_FIRST, RETRY_MAX, inf)
+        self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
         self._version = 0
-        self._problem = ""
+        self._problem: Problem | None = None
 
     def begin(self, now: float) -> Iterable[Message]:
         if self._announcements is not None:
@@ -70,17 +73,20 @@ class PortMappingActor(Actor):
             case m.Readable():
                 if self._announcements is None or not discard_waiting(self._announcements):
                     return []
+            case m.AddressesFound():
+                # This host may be behind another router now.
+                pass
             case RouterAnswered():
                 return self._answered(message, now)
-            case m.Tick():
-                self._request()
+            case _:
                 return []
-        # This is also done if the host has another address, because it may be behind another router.
-        self._request_at = min(now + REQUEST_DELAY, self._request_at or now + REQUEST_DELAY)
+        self._request_at = min(self._request_at, now + REQUEST_DELAY)
         return []
 
-    def next_deadline(self) -> float | None:
-        return None if self._is_waiting or self._gossip is None or not self._tunnels else self._request_at
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if self._gossip is not None and self._tunnels and not self._is_waiting and schedule.is_due(self._request_at):
+            self._ask_router(self._gossip)
+        return []
 
     def release(self) -> None:
         self._thread.submit(self._mappings.close)
@@ -91,44 +97,45 @@ class PortMappingActor(Actor):
             self._announcements.close()
         self._thread.shutdown(wait=False)
 
-    def _request(self) -> None:
-        assert self._gossip is not None
-        wanted = (self._gossip, *self._tunnels.values())
+    def _ask_router(self, gossip: OwnPort) -> None:
+        self._is_waiting = True
+        self._request_at = inf
         # Heartbeats come as datagrams to the UDP port with the number of the gossip port. If they cannot, they come
         # over connections.
-        beats = (("UDP", self._gossip[1]),)
-        self._is_waiting, self._request_at = True, None
-
-        def request() -> None:
-            try:
-                endpoints = self._mappings.keep_open(wanted, beats)
-                self.address.tell(RouterAnswered(endpoints, self._mappings.seconds_until_check()))
-            except LocalError as error:
-                self.address.tell(RouterAnswered({}, 0.0, error.problem))
-
-        self._thread.submit(request)
+        heartbeats = ("UDP", gossip[1])
+        call = self._thread.submit(self._mappings.keep_open, (gossip, *self._tunnels.values()), optional=(heartbeats,))
+        call.add_done_callback(lambda done: self.address.tell(RouterAnswered(done)))
 
     def _answered(self, answer: RouterAnswered, now: float) -> Iterable[Message]:
         self._is_waiting = False
-        if answer.problem is None:
-            self._backoff.succeeded()
-        wait = answer.renew_after if answer.problem is None else self._backoff.failed(now)
-        self._request_at = min(now + wait, self._request_at or now + wait)
-        gossip = answer.endpoints.get(self._gossip) if self._gossip is not None else None
+        try:
+            opened = answer.call.result()
+        except LocalError as error:
+            self._request_at = min(self._request_at, now + self._backoff.failed(now))
+            return [*self._publish(dict.fromkeys(self._tunnels)), *self._report(error.problem)]
+        self._backoff.succeeded()
+        self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
+        # A port that has been wanted only since the router was asked is missing. The next request has it.
+        endpoints = {
+            mesh: (opened[self._gossip], opened[port])
+            for mesh, port in self._tunnels.items()
+            if self._gossip in opened and port in opened
+        }
+        return [*self._publish(endpoints), *self._report(None)]
+
+    def _publish(self, endpoints: Mapping[str, tuple[Endpoint, Endpoint] | None]) -> list[Message]:
+        """Send each mesh its endpoints, if they have changed."""
         out: list[Message] = []
-        for mesh, port in self._tunnels.items():
-            tunnel = answer.endpoints.get(port)
-            if answer.problem is None and (gossip is None or tunnel is None):
-                # This port has been wanted only since the router was asked.
-                continue
-            endpoints = (gossip, tunnel) if gossip is not None and tunnel is not None else None
-            if mesh not in self._published or self._published[mesh] != endpoints:
-                self._published[mesh] = endpoints
+        for mesh, of_mesh in endpoints.items():
+            if mesh not in self._published or self._published[mesh] != of_mesh:
+                self._published[mesh] = of_mesh
                 self._version += 1
-                out.append(m.PortsOpened(mesh, self._version, endpoints))
-        if answer.problem is not None:
-            out += [m.Alarm("", answer.problem)] if not self._problem else []
-        elif self._problem:
-            out.append(m.AlarmOver("", self._problem))
-        self._problem = answer.problem.code if answer.problem is not None else ""
+                out.append(m.PortsOpened(mesh, self._version, of_mesh))
         return out
+
+    def _report(self, problem: Problem | None) -> list[Message]:
+        """Raise the alarm at the first failure, and end it at the next success."""
+        before, self._problem = self._problem, problem
+        if problem is not None:
+            return [m.Alarm("", problem)] if before is None else []
+        return [m.AlarmOver("", before.code)] if before is not None else []

@@ -18,7 +18,7 @@ from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
 from tests.nodes import make_world, wait_for
 
-KEEPER = """
+CLIENT = """
 import json, sys
 from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError
@@ -29,7 +29,7 @@ for line in sys.stdin:
     try:
         if wanted:
             found = mappings.keep_open(wanted)
-            answer = {"places": [str(found[each]) for each in wanted], "next": mappings.seconds_until_check()}
+            answer = {"endpoints": [str(found[each]) for each in wanted], "next": mappings.seconds_until_check()}
         else:
             mappings.close()
             answer = {}
@@ -46,11 +46,11 @@ WANTED = [("TCP", 51800), ("UDP", 51820)]
 GOSSIP, TUNNEL = "192.168.7.2:51800", "192.168.7.2:51820"
 
 
-class Keeper:
+class Client:
     """A process on a host that keeps ports of the host open on its router."""
 
     def __init__(self, nat: Nat, name: str = "a") -> None:
-        self._process = nat.host.converse([sys.executable, "-c", KEEPER, name])
+        self._process = nat.host.converse([sys.executable, "-c", CLIENT, name])
 
     def ask(self, wanted: list[tuple[str, int]]) -> dict[str, Any]:
         """Keep exactly these ports open. With an empty list, all ports are closed again."""
@@ -68,59 +68,65 @@ def world() -> Iterator[World]:
         yield made
 
 
-def behind_a_router(world: World, spoken: str, *settings: str) -> tuple[OpeningRouter, Keeper]:
+def behind_a_router(world: World, protocol: str, *settings: str) -> tuple[OpeningRouter, Client]:
     """Host `c1` behind a router that has opened its ports."""
     nat = Nat(world, 1)
-    router = OpeningRouter(nat, spoken)
+    router = OpeningRouter(nat, protocol)
     router.start(2, *settings)
-    keeper = Keeper(nat)
-    wait_for("the router opens ports", lambda: "places" in keeper.ask(WANTED), 10)
-    return router, keeper
+    client = Client(nat)
+    wait_for("the router opens ports", lambda: "endpoints" in client.ask(WANTED), 10)
+    return router, client
 
 
-@pytest.mark.parametrize("spoken", PROTOCOLS)
-def test_a_router_that_has_restarted_opens_all_ports_again(world: World, spoken: str) -> None:
-    router, keeper = behind_a_router(world, spoken)
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_a_router_that_has_restarted_opens_all_ports_again(world: World, protocol: str) -> None:
+    router, client = behind_a_router(world, protocol)
     assert router.opened() == {GOSSIP, TUNNEL}
     started = time.monotonic()
     # Routers report their age in whole seconds, and by RFC 6887 a difference of two seconds means nothing.
     wait_for("the router is some seconds old", lambda: time.monotonic() > started + 4, 5)
-    keeper.ask(WANTED)
+    client.ask(WANTED)
     router.start(2)
     assert not router.opened()
-    wait_for("both are open again", lambda: bool(keeper.ask(WANTED)) and router.opened() == {GOSSIP, TUNNEL}, 10)
+    wait_for("both are open again", lambda: bool(client.ask(WANTED)) and router.opened() == {GOSSIP, TUNNEL}, 10)
 
     router.start(3)
-    places = [f"{OUTSIDE.format(3)}:{port}" for _, port in WANTED]
-    wait_for("they are at the new address", lambda: keeper.ask(WANTED).get("places") == places, 10)
+    endpoints = [f"{OUTSIDE.format(3)}:{port}" for _, port in WANTED]
+    wait_for("they are at the new address", lambda: client.ask(WANTED).get("endpoints") == endpoints, 10)
     assert router.opened() == {GOSSIP, TUNNEL}
 
-    keeper.ask(WANTED[:1])
+    client.ask(WANTED[:1])
     assert router.opened() == {GOSSIP}
-    keeper.ask([])
+    client.ask([])
     assert not router.opened()
 
 
 def test_a_host_that_moves_has_the_next_router_open_its_ports(world: World) -> None:
-    _, keeper = behind_a_router(world, "PCP")
+    _, client = behind_a_router(world, "PCP")
     # Both routers have the same inner address, as the routers at home and at a friend's may have.
     other = Nat(world, 2)
     router = OpeningRouter(other, "NAT-PMP")
     router.start(3)
     other.add_host(world.hosts["c1"])
-    places = [f"{OUTSIDE.format(3)}:{port}" for _, port in WANTED]
-    wait_for("the other one opens them", lambda: keeper.ask(WANTED).get("places") == places, 10)
+    endpoints = [f"{OUTSIDE.format(3)}:{port}" for _, port in WANTED]
+    wait_for("the other one opens them", lambda: client.ask(WANTED).get("endpoints") == endpoints, 10)
 
 
 def test_ports_are_prolonged_by_what_the_router_grants(world: World) -> None:
-    _, keeper = behind_a_router(world, "PCP", "min_lifetime=5", "max_lifetime=10")
-    assert 4 <= keeper.ask(WANTED)["next"] <= 5
+    _, client = behind_a_router(world, "PCP", "min_lifetime=5", "max_lifetime=10")
+    assert 4 <= client.ask(WANTED)["next"] <= 5
 
 
 def test_a_refusal_by_the_router_is_reported_as_such(world: World) -> None:
-    router, keeper = behind_a_router(world, "UPnP")
+    router, client = behind_a_router(world, "UPnP")
     router.start(2, "deny 0-65535 0.0.0.0/0 0-65535")
-    wait_for("it says so", lambda: "not authorized" in keeper.ask(WANTED).get("problem", ""), 10)
+    wait_for("it says so", lambda: "not authorized" in client.ask(WANTED).get("problem", ""), 10)
+
+
+def test_a_router_to_which_no_route_leads_is_reported(world: World) -> None:
+    nat = Nat(world, 1)
+    nat.host.run(["ip", "route", "add", "unreachable", "192.168.7.1/32"])
+    assert "cannot reach its router" in Client(nat).ask(WANTED)["problem"]
 
 
 @given(
@@ -145,10 +151,10 @@ def test_a_restart_is_noticed_however_short_the_router_had_run(age: int, pause: 
 
 
 def test_the_port_of_a_short_code_is_open_while_the_code_is_valid(world: World) -> None:
-    router, keeper = behind_a_router(world, "UPnP")
-    keeper.ask([])
+    router, client = behind_a_router(world, "UPnP")
+    client.ask([])
     assert not router.opened()
-    said = world.hosts["c1"].run([sys.executable, "-c", OFFER]).stdout
-    assert said.strip() == f"{OUTSIDE.format(2)}:51820"
+    printed = world.hosts["c1"].run([sys.executable, "-c", OFFER]).stdout
+    assert printed.strip() == f"{OUTSIDE.format(2)}:51820"
     assert router.opened() == {"192.168.7.2:51820"}
     wait_for("it is closed", lambda: not router.opened(), 10)

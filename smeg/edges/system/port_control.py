@@ -10,7 +10,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.router import Epoch, Opened, OwnPort, clock, exchange
 from smeg.errors import RemoteError
 
-_VERSION, _MAP, _ANSWER = 2, 1, 0x80
+_VERSION = 2
+_MAP_OPCODE = 1
+_ANSWER_BIT = 0x80
 _PROTOCOLS = {"TCP": 6, "UDP": 17}
 _REQUEST = struct.Struct(">BBxxI16s")
 """Version, opcode, lifetime in seconds, the client's address."""
@@ -43,8 +45,8 @@ class PortControl:
         """See `PortOpener.open`."""
         protocol, internal = port
         mapping = _MAPPING.pack(self._nonce, _PROTOCOLS[protocol], internal, external, _ANYWHERE)
-        answer = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP, seconds, own) + mapping)
-        if len(answer) < _RESPONSE.size or answer[:2] != bytes((_VERSION, _ANSWER | _MAP)):
+        answer = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP_OPCODE, seconds, own) + mapping)
+        if len(answer) < _RESPONSE.size or answer[:2] != bytes((_VERSION, _ANSWER_BIT | _MAP_OPCODE)):
             return None
         _, _, result, granted, age = _RESPONSE.unpack_from(answer)
         self._epoch.observe(age, clock())
@@ -62,7 +64,10 @@ class PortControl:
         return Opened(Endpoint(str(outside), opened), granted)
 
     def close(self, port: OwnPort, external: int) -> bool:
-        return self.open(port, external, 0) is not None
+        try:
+            return self.open(port, external, 0) is not None
+        except RemoteError:
+            return True
 
-    def has_forgotten(self) -> bool:
+    def has_lost_mappings(self) -> bool:
         return self._epoch.has_restarted()

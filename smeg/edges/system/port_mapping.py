@@ -18,9 +18,9 @@ from smeg.public_addresses import is_public
 
 LEASE = 7200
 """The lifetime in seconds that RFC 6886 recommends."""
-CHECK_EVERY, MIN_CHECK_INTERVAL = 30.0, 4.0
-"""seconds between two checks that the router still has the mappings. If their lifetime is short, the checks are more
-frequent, but at least `MIN_CHECK_INTERVAL` apart."""
+CHECK_INTERVAL = 30.0
+"""seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
+MIN_CHECK_INTERVAL = 4.0
 MAX_SILENCE = 120.0
 """seconds for which the mappings of a router that does not answer are assumed to be still there."""
 _CODE = "no-port-mapping"
@@ -61,7 +61,7 @@ class PortMappings:
 
     def seconds_until_check(self) -> float:
         """In how many seconds to call `keep_open` again."""
-        return max(MIN_CHECK_INTERVAL, min(CHECK_EVERY, self._renew_at - clock()))
+        return max(MIN_CHECK_INTERVAL, min(CHECK_INTERVAL, self._renew_at - clock()))
 
     def close(self) -> None:
         """End all mappings. Stops if the router does not answer."""
@@ -74,7 +74,10 @@ class PortMappings:
         router = default_router()
         if router is None:
             raise LocalError(_CODE, "this host has no default route by IPv4, and so no router to ask for ports", _HINT)
-        network = router, own_address(router)
+        try:
+            network = router, own_address(router)
+        except OSError as error:
+            raise LocalError(_CODE, f"this host cannot reach its router {router}: {error.strerror}", _HINT) from error
         if network != self._network:
             self._network = network
             self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
@@ -94,28 +97,30 @@ class PortMappings:
         if again is None:
             return clock() < self._answered_at + MAX_SILENCE
         self._answered_at = clock()
-        forgotten = self._openers[0].has_forgotten()
-        return again.endpoint == before and not forgotten and clock() < self._renew_at
+        lost = self._openers[0].has_lost_mappings()
+        return again.endpoint == before and not lost and clock() < self._renew_at
 
     def _open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort]) -> None:
         """Request all mappings by the first protocol that the router supports."""
         refusal: RemoteError | None = None
         for opener in list(self._openers):
             try:
-                found = self._opened_by(opener, wanted, optional)
+                mappings = self._opened_by(opener, wanted, optional)
             except RemoteError as error:
                 refusal = refusal or error
                 continue
-            if found is None:
+            if mappings is None:
                 continue
-            for port in self._opened.keys() - found.keys():
+            for port in self._opened.keys() - mappings.keys():
                 opener.close(port, self._opened[port].endpoint.port)
             self._openers.remove(opener)
             self._openers.insert(0, opener)
-            self._requested, self._opened = {*wanted, *optional}, found
+            self._requested = {*wanted, *optional}
+            self._opened = mappings
             now = self._answered_at = clock()
-            self._renew_at = now + min((each.seconds or self._lease) for each in found.values()) / 2
-            opener.has_forgotten()
+            self._renew_at = now + min((each.seconds or self._lease) for each in mappings.values()) / 2
+            # All mappings are new, so an earlier loss does not count any more.
+            opener.has_lost_mappings()
             return
         if refusal is not None:
             raise LocalError(_CODE, refusal.problem.message, _HINT)
@@ -126,7 +131,7 @@ class PortMappings:
     ) -> dict[OwnPort, Opened] | None:
         """Request all mappings by one protocol. Returns None if the router does not support it. Raises `RemoteError` if
         the router refuses, and `LocalError` if it has no public address."""
-        found: dict[OwnPort, Opened] = {}
+        mappings: dict[OwnPort, Opened] = {}
         for port in wanted:
             opened = self._request(opener, port, port[1])
             if opened is None:
@@ -135,14 +140,14 @@ class PortMappings:
                 opener.close(port, opened.endpoint.port)
                 message = f"the router has no public address itself, but {opened.endpoint.host}"
                 raise LocalError(_CODE, message, "leave portMapping out")
-            found[port] = opened
-        external = {number: opened.endpoint.port for (_, number), opened in found.items()}
-        for port in set(optional) - found.keys():
+            mappings[port] = opened
+        external = {number: opened.endpoint.port for (_, number), opened in mappings.items()}
+        for port in set(optional) - mappings.keys():
             with suppress(RemoteError):
                 opened = self._request(opener, port, external.get(port[1], port[1]))
                 if opened is not None:
-                    found[port] = opened
-        return found
+                    mappings[port] = opened
+        return mappings
 
     def _request(self, opener: PortOpener, port: OwnPort, external: int) -> Opened | None:
         known = self._opened.get(port)

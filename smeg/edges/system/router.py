@@ -49,9 +49,9 @@ class PortOpener(Protocol):
         refuses."""
 
     def close(self, port: OwnPort, external: int) -> bool:
-        """End the mapping. Returns whether the router has answered."""
+        """End the mapping. Returns whether the router has answered, even with a refusal."""
 
-    def has_forgotten(self) -> bool:
+    def has_lost_mappings(self) -> bool:
         """Whether the answers since the last call show that the router has lost its mappings."""
 
 
@@ -61,34 +61,38 @@ class Epoch:
 
     def __init__(self) -> None:
         self._last: tuple[float, int] | None = None
-        self._broken = False
+        self._restarted = False
 
     def observe(self, age: int, now: float) -> None:
-        """An answer with the epoch time `age` in seconds has arrived. `now` is from a clock that also runs while this
-        host is suspended."""
+        """An answer with the epoch time `age` in seconds has arrived. `now` is from `clock`."""
         if self._last is not None:
-            here, there = now - self._last[0], age - self._last[1]
-            if there < -1 or here + 2 < there - there / 16 or there + 2 < here - here / 16:
-                self._broken = True
+            last_at, last_age = self._last
+            own_elapsed = now - last_at
+            router_elapsed = age - last_age
+            # The clocks may differ by two seconds and a sixteenth.
+            router_is_ahead = own_elapsed + 2 < router_elapsed * 15 / 16
+            router_is_behind = router_elapsed + 2 < own_elapsed * 15 / 16
+            if router_elapsed < -1 or router_is_ahead or router_is_behind:
+                self._restarted = True
         self._last = now, age
 
     def has_restarted(self) -> bool:
         """Whether the router has restarted since the last call."""
-        broken, self._broken = self._broken, False
-        return broken
+        restarted, self._restarted = self._restarted, False
+        return restarted
 
 
 def exchange(router: str, packet: Callable[[bytes], bytes]) -> bytes:
     """Send a request to a router, and return its answer, which is empty if there is none. `packet` makes the request
     from the address of this host, which is given as an IPv4-mapped IPv6 address."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one, suppress(OSError):
-        one.connect((router, REQUEST_PORT))
-        request = packet(IPv6Address(f"::ffff:{one.getsockname()[0]}").packed)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp, suppress(OSError):
+        udp.connect((router, REQUEST_PORT))
+        request = packet(IPv6Address(f"::ffff:{udp.getsockname()[0]}").packed)
         for seconds in TIMEOUTS:
-            one.send(request)
-            one.settimeout(seconds)
+            udp.send(request)
+            udp.settimeout(seconds)
             with suppress(TimeoutError):
-                return one.recv(_MAX_PACKET)
+                return udp.recv(_MAX_PACKET)
     return b""
 
 
@@ -96,15 +100,15 @@ def listen_for_announcements() -> socket.socket | None:
     """A socket that becomes readable when a router announces something. None if this host cannot listen for that.
 
     Anybody can send such packets, so they are only a reason to ask the router."""
-    one = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         # Other programs of this host may use the same port.
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        one.bind(ANNOUNCEMENTS)
+        udp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        udp.bind(ANNOUNCEMENTS)
     except OSError:
-        one.close()
+        udp.close()
         return None
-    return one
+    return udp
 
 
 def clock() -> float:
@@ -119,6 +123,6 @@ def default_router() -> str | None:
 
 def own_address(router: str) -> str:
     """This host's address in the router's network. Raises `OSError` if no route leads there."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
-        one.connect((router, REQUEST_PORT))
-        return str(one.getsockname()[0])
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        udp.connect((router, REQUEST_PORT))
+        return str(udp.getsockname()[0])

@@ -24,7 +24,8 @@ from smeg.errors import RemoteError
 
 MAX_PORTS_TRIED = 16
 """The most external ports that are tried one after another. Other hosts behind the router may use the first ones."""
-_NOT_ALLOWED, _NO_SUCH_ENTRY = "606", "714"
+_NOT_ALLOWED = "606"
+_NO_SUCH_ENTRY = "714"
 SEARCHES = 2
 SEARCH_TIMEOUT = 1.0
 """seconds to wait for an answer to each search."""
@@ -36,7 +37,7 @@ _GATEWAY = "urn:schemas-upnp-org:device:InternetGatewayDevice:1"
 _SEARCH = (
     f'M-SEARCH * HTTP/1.1\r\nHOST: {_SSDP_GROUP}:{SSDP_PORT}\r\nMAN: "ssdp:discover"\r\nMX: 1\r\nST: {_GATEWAY}\r\n\r\n'
 )
-_KINDS = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
+_SERVICE_TYPES = "urn:schemas-upnp-org:service:WANIPConnection:", "urn:schemas-upnp-org:service:WANPPPConnection:"
 _REQUEST = (
     '<?xml version="1.0"?>\r\n<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"'
     ' s:encodingStyle="http://schemas.xmlsoap.org/soap/encoding/"><s:Body>'
@@ -56,7 +57,7 @@ class Upnp:
         self._service: Service | None = None
         self._opened: set[tuple[str, int]] = set()
         """The protocols and external ports that the router forwards to this host, as far as is known."""
-        self._forgot = False
+        self._lost_mappings = False
 
     def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
         """See `PortOpener.open`."""
@@ -66,7 +67,8 @@ class Upnp:
         service, outside = connected
         problem = "other hosts have them"
         with suppress(OSError):
-            for each in dict.fromkeys((external, *range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536)))):
+            alternatives = range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536))
+            for each in dict.fromkeys((external, *alternatives)):
                 try:
                     if self._is_free(service, port, each):
                         return Opened(Endpoint(outside, each), self._add(service, port, each, seconds))
@@ -87,15 +89,15 @@ class Upnp:
             return True
         return False
 
-    def has_forgotten(self) -> bool:
-        forgot, self._forgot = self._forgot, False
-        return forgot
+    def has_lost_mappings(self) -> bool:
+        lost, self._lost_mappings = self._lost_mappings, False
+        return lost
 
     def _connected(self) -> tuple[Service, str] | None:
         """The service of the router that has an external address, and that address. None if there is none."""
-        known = [self._service] if self._service is not None else []
+        cached = [self._service] if self._service is not None else []
         self._service = None
-        for service in chain(known, find_services(self._router)):
+        for service in chain(cached, find_services(self._router)):
             with suppress(OSError, ServiceError, ValueError):
                 address = IPv4Address(service.call("GetExternalIPAddress").get("NewExternalIPAddress", ""))
                 self._service = service
@@ -108,7 +110,7 @@ class Upnp:
             entry = service.call("GetSpecificPortMappingEntry", **_entry(port[0], external))
         except ServiceError as error:
             if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._opened:
-                self._forgot = True
+                self._lost_mappings = True
             # Some routers do not support this query. They refuse later to add a port that another host uses.
             return True
         own = own_address(self._router), str(port[1])
@@ -171,29 +173,30 @@ class Service:
 
 def find_services(router: str) -> Iterator[Service]:
     """The services of the router that open ports. A router may have several, of which only one is connected."""
-    with suppress(OSError):
+    # A malformed URL raises `ValueError`.
+    with suppress(OSError, ValueError):
         for location in _locations(router):
             _, description = _request(router, "GET", location)
             base = next((each.text for each in description.iter() if _name(each) == "URLBase" and each.text), location)
             for each in description.iter():
                 values = {_name(value): (value.text or "").strip() for value in each}
-                if values.get("serviceType", "").startswith(_KINDS) and "controlURL" in values:
+                if values.get("serviceType", "").startswith(_SERVICE_TYPES) and "controlURL" in values:
                     yield Service(router, values["serviceType"], urljoin(base, values["controlURL"]))
 
 
 def _locations(router: str) -> list[str]:
     """The URLs of the router's description."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
-        one.bind((own_address(router), 0))
-        one.settimeout(SEARCH_TIMEOUT)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
+        udp.bind((own_address(router), 0))
+        udp.settimeout(SEARCH_TIMEOUT)
         for _ in range(SEARCHES):
             # Search by unicast and by multicast. Many firewalls let in only answers to unicast, and some routers answer
             # only to multicast.
             for address in (router, _SSDP_GROUP):
-                one.sendto(_SEARCH.encode(), (address, SSDP_PORT))
+                udp.sendto(_SEARCH.encode(), (address, SSDP_PORT))
             with suppress(TimeoutError):
                 for _ in range(_MAX_ANSWERS):
-                    answer, sender = one.recvfrom(_MAX_BYTES)
+                    answer, sender = udp.recvfrom(_MAX_BYTES)
                     lines = (line.partition(":") for line in answer.decode("latin-1").splitlines())
                     found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
                     if found and sender[0] == router:
