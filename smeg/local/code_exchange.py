@@ -54,7 +54,7 @@ class _Keys:
 
 
 class Joiner:
-    """The side of the joiner. Call `prove`, then `open`, then `receipt`. `opening` is its first message."""
+    """The side of the joiner. Call `prove`, then `decrypt`, then `receipt`. `opening` is its first message."""
 
     def __init__(self, number: int, words: str) -> None:
         self._side = SPAKE2_A(words.encode(), idA=_JOINER, idB=_INVITER + str(number).encode())
@@ -66,7 +66,7 @@ class Joiner:
         self._keys = _Keys(_finish(self._side, answer))
         return self._keys.proof()
 
-    def open(self, box: bytes) -> bytes:
+    def decrypt(self, box: bytes) -> bytes:
         """Decrypt the token. Raises `RemoteError` if it was not encrypted with the key from this exchange."""
         assert self._keys is not None, "prove comes first"
         try:
@@ -80,7 +80,7 @@ class Joiner:
 
 
 class Inviter:
-    """The side of the inviter. Send `answer`, then call `is_right`, `give` and `received`."""
+    """The side of the inviter. Send `answer`, then call `check_proof`, `encrypt` and `check_receipt`."""
 
     def __init__(self, number: int, words: str, message: bytes) -> None:
         """Raises `RemoteError` if `message` is not a SPAKE2 message."""
@@ -88,14 +88,14 @@ class Inviter:
         self.answer: bytes = side.start()
         self._keys = _Keys(_finish(side, message))
 
-    def is_right(self, proof: bytes) -> bool:
+    def check_proof(self, proof: bytes) -> bool:
         """Whether the proof shows that the joiner knows the words."""
         return compare_digest(proof, self._keys.proof())
 
-    def give(self, token: bytes) -> bytes:
+    def encrypt(self, token: bytes) -> bytes:
         return bytes(self._keys.box().encrypt(token))
 
-    def received(self, receipt: bytes) -> bool:
+    def check_receipt(self, receipt: bytes) -> bool:
         return compare_digest(receipt, self._keys.receipt())
 
 

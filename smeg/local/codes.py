@@ -21,17 +21,17 @@ from smeg.documents.endpoints import Endpoint, is_dialable, is_private, parse_en
 from smeg.documents.pasted_tokens import typed
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_words import FIRST, SECOND
+from smeg.schedule import Schedule
 
 DEFAULT_PORT = 51820
 """The TCP port to connect to if a code names none."""
 ATTEMPTS = 3
 """How many exchanges may be started for one code, whether they succeed or not."""
-MOST = 64
-"""The most codes that can be valid at a time."""
-NUMBERS = 999
-"""The highest number of a code."""
+MAX_CODES = 64
+"""codes that can be valid at a time."""
+MAX_NUMBER = 999
 _CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
-_ANY = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
+_LOOKS_LIKE_CODE = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
 _AROUND = " \t\r\n\"'`<>(),;."
 """Characters that may surround a code in a message, or follow it at the end of a sentence."""
 _HINT = "type it as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7"
@@ -58,7 +58,7 @@ class Code:
 
 def is_code(text: str) -> bool:
     """Whether this text is meant as a code, not as the name of a file."""
-    return _ANY.fullmatch(_bare(text)) is not None
+    return _LOOKS_LIKE_CODE.fullmatch(_bare(text)) is not None
 
 
 def parse_code(text: str) -> Code:
@@ -84,71 +84,68 @@ def _bare(text: str) -> str:
 
 
 def _parse_address(text: str) -> Endpoint:
-    bare = text.count(":") > 1 and not text.startswith("[")
-    host = f"[{text}]" if bare else text
+    is_bare_ipv6 = text.count(":") > 1 and not text.startswith("[")
+    address = f"[{text}]" if is_bare_ipv6 else text
+    has_port = re.search(r":[0-9]+\Z", address) is not None
     try:
-        return parse_endpoint(host if not bare and re.search(r":[0-9]+\Z", host) else f"{host}:{DEFAULT_PORT}")
+        return parse_endpoint(address if has_port else f"{address}:{DEFAULT_PORT}")
     except RemoteError:
         raise LocalError("code-unreadable", f"{text!r} is neither an address nor a host", _HINT) from None
 
 
 @dataclass(slots=True)
 class ActiveCode:
-    """A token that can be had for a code."""
+    """A valid code, with the token that it stands for."""
 
     words: str = field(repr=False)
     token: bytes = field(repr=False)
-    ends: float
-    attempts: int = ATTEMPTS
+    expires_at: float
+    attempts_left: int = ATTEMPTS
 
 
 class ActiveCodes:
     """The valid codes of this machine. `entropy` returns the given number of random bytes, `wall` the seconds since
     1970. Codes are never written to disk."""
 
-    def __init__(self, entropy: Callable[[int], bytes], wall: Callable[[], float] = lambda: 0.0) -> None:
+    def __init__(self, entropy: Callable[[int], bytes], wall: Callable[[], float]) -> None:
         self._entropy = entropy
         self._wall = wall
-        self._offers: dict[int, ActiveCode] = {}
-        self._recent_numbers: deque[int] = deque(maxlen=NUMBERS - MOST)
-        """The numbers that were used recently."""
+        self._codes: dict[int, ActiveCode] = {}
+        self._recent_numbers: deque[int] = deque(maxlen=MAX_NUMBER - MAX_CODES)
 
-    def __len__(self) -> int:
-        return len(self._offers)
-
-    def add(self, token: bytes, ends: float) -> tuple[int, str]:
+    def add(self, token: bytes, expires_at: float) -> tuple[int, str]:
         """Make a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
-        if len(self._offers) >= MOST:
-            raise LocalError("too-many-codes", f"there are already {MOST} valid codes", "wait until some have expired")
-        taken, second = {*self._offers, *self._recent_numbers}, int(self._wall())
-        number = next(n for step in range(NUMBERS) if (n := (second + step) % NUMBERS + 1) not in taken)
+        if len(self._codes) >= MAX_CODES:
+            raise LocalError(
+                "too-many-codes", f"there are already {MAX_CODES} valid codes", "wait until some have expired"
+            )
+        taken = {*self._codes, *self._recent_numbers}
+        start = int(self._wall())
+        candidates = ((start + step) % MAX_NUMBER + 1 for step in range(MAX_NUMBER))
+        number = next(candidate for candidate in candidates if candidate not in taken)
         self._recent_numbers.append(number)
         one, two = self._entropy(2)
         words = f"{FIRST[one]}-{SECOND[two]}"
-        self._offers[number] = ActiveCode(words, token, ends)
+        self._codes[number] = ActiveCode(words, token, expires_at)
         return number, words
 
     def attempt(self, number: int, now: float) -> ActiveCode | None:
         """Count an attempt to get the token of this code. None if the code is not valid."""
-        self.expire(now)
-        offer = self._offers.get(number)
-        if offer is not None:
-            offer.attempts -= 1
-            if not offer.attempts:
-                del self._offers[number]
-        return offer
+        code = self._codes.get(number)
+        if code is None or now >= code.expires_at:
+            return None
+        code.attempts_left -= 1
+        if not code.attempts_left:
+            del self._codes[number]
+        return code
 
-    def end(self, number: int, offer: ActiveCode) -> None:
+    def remove(self, number: int, code: ActiveCode) -> None:
         """Remove a code that has been used. By now its number may belong to another code, which stays."""
-        if self._offers.get(number) is offer:
-            del self._offers[number]
+        if self._codes.get(number) is code:
+            del self._codes[number]
 
-    def expire(self, now: float) -> None:
-        """Remove the codes that have expired."""
-        self._offers = {number: offer for number, offer in self._offers.items() if now < offer.ends}
-
-    def next_deadline(self) -> float | None:
-        return min((offer.ends for offer in self._offers.values()), default=None)
+    def remove_expired(self, schedule: Schedule) -> None:
+        self._codes = {number: code for number, code in self._codes.items() if not schedule.is_due(code.expires_at)}
 
 
 def lan_endpoint(endpoints: list[Endpoint], published: Endpoint) -> Endpoint | None:

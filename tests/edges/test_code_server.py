@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import os
 import socket
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack
 from threading import Thread
@@ -75,11 +77,11 @@ def test_a_joiner_behind_the_same_router_uses_the_inner_address() -> None:
 
 def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
-        place = Endpoint("127.0.0.1", other.getsockname()[1])
+        endpoint = Endpoint("127.0.0.1", other.getsockname()[1])
         closing = Thread(target=lambda: other.accept()[0].close())
         closing.start()
         with pytest.raises(LocalError) as failed:
-            fetch_token(Code(1, "amber-fox", place))
+            fetch_token(Code(1, "amber-fox", endpoint))
         closing.join()
     assert failed.value.problem.code == "code-unanswered"
     assert "open that port" not in failed.value.problem.hint
@@ -87,10 +89,10 @@ def test_a_port_where_something_else_answers_is_not_taken_for_a_closed_one() -> 
 
 def test_three_wrong_guesses_make_a_code_void() -> None:
     port = free_port()
-    place = Endpoint("127.0.0.1", port)
+    endpoint = Endpoint("127.0.0.1", port)
     number, words = offer_token("the token", SECONDS, port)
     first, _, second = words.partition("-")
-    wrong = Code(number, f"{next(word for word in FIRST if word != first)}-{second}", place)
+    wrong = Code(number, f"{next(word for word in FIRST if word != first)}-{second}", endpoint)
     for left in reversed(range(ATTEMPTS)):
         with pytest.raises(LocalError) as refused:
             fetch_token(wrong)
@@ -100,7 +102,19 @@ def test_three_wrong_guesses_make_a_code_void() -> None:
     def is_over() -> bool:
         # The server is ending just now, and may reset a connection.
         with pytest.raises(LocalError) as refused:
-            fetch_token(Code(number, words, place))
+            fetch_token(Code(number, words, endpoint))
         return refused.value.problem.code == "code-over"
 
     wait_for("the right code is refused", is_over, 5)
+
+
+def test_a_stranger_who_connects_before_the_first_token_does_not_end_the_process() -> None:
+    endpoint = Endpoint("127.0.0.1", free_port())
+    command = [sys.executable, "-m", "smeg.edges.serving.code_server", str(endpoint.port)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+        assert server.stdout.readline() == b"ready\n"
+        with pytest.raises(LocalError, match="does not know this code"):
+            fetch_token(Code(1, "amber-fox", endpoint))
+        code = Code(*offer_token("the token", SECONDS, endpoint.port), endpoint)
+        assert server.poll() is None
+        assert fetch_token(code) == ("the token", endpoint)

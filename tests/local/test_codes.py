@@ -15,17 +15,18 @@ from smeg.local.code_words import FIRST, SECOND
 from smeg.local.codes import (
     ATTEMPTS,
     DEFAULT_PORT,
-    MOST,
-    NUMBERS,
+    MAX_CODES,
+    MAX_NUMBER,
     ActiveCodes,
     Code,
     easiest_endpoint,
     is_code,
     parse_code,
 )
+from smeg.schedule import Schedule
 from tests.builders import QUICK
 
-places = st.builds(
+endpoints = st.builds(
     Endpoint,
     st.sampled_from(["203.0.113.7", "2001:db8::1", "gate.example", "one"]),
     st.sampled_from([DEFAULT_PORT, 1, 65535]),
@@ -34,7 +35,7 @@ codes = st.builds(
     Code,
     st.integers(1, 64),
     st.builds("{}-{}".format, st.sampled_from(FIRST), st.sampled_from(SECOND)),
-    places,
+    endpoints,
 )
 
 
@@ -66,7 +67,7 @@ def test_a_code_survives_keyboards_and_chat_programs(typed: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("typed", "said"),
+    ("typed", "message"),
     [
         ("7-ambre-fox@192.0.2.1", "did you mean amber?"),
         ("7-amber-amber@192.0.2.1", "'amber'"),
@@ -76,27 +77,33 @@ def test_a_code_survives_keyboards_and_chat_programs(typed: str) -> None:
         ("7-amber-fox@192.0.2.300", "neither an address nor a host"),
     ],
 )
-def test_a_slip_is_named_before_anybody_is_asked(typed: str, said: str) -> None:
+def test_a_typing_error_is_reported_before_any_connection(typed: str, message: str) -> None:
     assert is_code(typed)
     with pytest.raises(LocalError) as caught:
         parse_code(typed)
     assert caught.value.problem.code == "code-unreadable"
-    assert said in caught.value.problem.message
+    assert message in caught.value.problem.message
 
 
 def test_a_file_is_no_code() -> None:
     assert not any(map(is_code, ["home.token", "-", "/root/7-amber-fox", "me@example", "token@host"]))
 
 
+def next_expiry(active: ActiveCodes, now: float) -> float | None:
+    schedule = Schedule(now)
+    active.remove_expired(schedule)
+    return schedule.deadline
+
+
 def test_a_code_is_void_after_its_time_and_after_three_attempts() -> None:
-    offers = ActiveCodes(Random(1).randbytes)
-    (first, _), (second, _) = offers.add(b"one", 10.0), offers.add(b"two", 20.0)
-    assert offers.next_deadline() == 10.0
-    assert [offers.attempt(first, 9.0) is not None for _ in range(ATTEMPTS + 1)] == [True] * ATTEMPTS + [False]
-    assert offers.attempt(second, 19.0) is not None
-    assert offers.attempt(second, 20.0) is None
-    assert len(offers) == 0
-    assert offers.attempt(first, 9.0) is None
+    active = ActiveCodes(Random(1).randbytes, lambda: 0.0)
+    (first, _), (second, _) = active.add(b"one", 10.0), active.add(b"two", 20.0)
+    assert next_expiry(active, 0.0) == 10.0
+    assert [active.attempt(first, 9.0) is not None for _ in range(ATTEMPTS + 1)] == [True] * ATTEMPTS + [False]
+    assert active.attempt(second, 19.0) is not None
+    assert active.attempt(second, 20.0) is None
+    assert next_expiry(active, 20.0) is None
+    assert active.attempt(first, 9.0) is None
 
 
 @QUICK
@@ -105,40 +112,40 @@ def test_an_old_code_never_names_a_newer_one(made: list[tuple[bool, int]], wall:
     """This holds even if every code is used up at once, and another process serves the next one."""
     numbers: list[tuple[int, int]] = []
     clock = lambda: wall  # noqa: E731
-    offers = ActiveCodes(Random(1).randbytes, clock)
-    for anew, pause in made:
-        if anew:
-            offers = ActiveCodes(Random(1).randbytes, clock)
-        number, _ = offers.add(b"token", 0.0)
-        assert 0 < number <= NUMBERS
-        assert number not in [old for old, at in numbers if wall - at < NUMBERS - MOST]
+    active = ActiveCodes(Random(1).randbytes, clock)
+    for restart, pause in made:
+        if restart:
+            active = ActiveCodes(Random(1).randbytes, clock)
+        number, _ = active.add(b"token", 0.0)
+        assert 0 < number <= MAX_NUMBER
+        assert number not in [old for old, at in numbers if wall - at < MAX_NUMBER - MAX_CODES]
         numbers.append((number, wall))
-        offers.expire(0.0)
+        active.remove_expired(Schedule(0.0))
         wall += pause
 
 
 def test_there_can_be_many_valid_codes_but_not_without_end() -> None:
-    offers = ActiveCodes(Random(1).randbytes)
-    assert len({offers.add(b"token", 10.0)[0] for _ in range(MOST)}) == MOST
+    active = ActiveCodes(Random(1).randbytes, lambda: 0.0)
+    assert len({active.add(b"token", 10.0)[0] for _ in range(MAX_CODES)}) == MAX_CODES
     with pytest.raises(LocalError, match="already 64 valid codes"):
-        offers.add(b"token", 10.0)
+        active.add(b"token", 10.0)
 
 
 def test_a_code_becomes_its_token_and_other_words_become_nothing() -> None:
     joiner = Joiner(7, "amber-fox")
     number, message = read_opening(joiner.opening)
     inviter = Inviter(number, "amber-fox", message)
-    assert inviter.is_right(joiner.prove(inviter.answer))
-    box = inviter.give(b"the token")
+    assert inviter.check_proof(joiner.prove(inviter.answer))
+    box = inviter.encrypt(b"the token")
     assert b"token" not in box
-    assert joiner.open(box) == b"the token"
-    assert inviter.received(joiner.receipt())
+    assert joiner.decrypt(box) == b"the token"
+    assert inviter.check_receipt(joiner.receipt())
     for number, words in ((7, "amber-owl"), (8, "amber-fox")):
         stranger = Joiner(number, words)
         inviter = Inviter(7, "amber-fox", read_opening(stranger.opening)[1])
-        assert not inviter.is_right(stranger.prove(inviter.answer))
+        assert not inviter.check_proof(stranger.prove(inviter.answer))
         with pytest.raises(RemoteError, match="not from the machine that created this code"):
-            stranger.open(inviter.give(b"the token"))
+            stranger.decrypt(inviter.encrypt(b"the token"))
 
 
 @given(st.binary(max_size=60).filter(lambda noise: len(noise) != MESSAGE_BYTES))

@@ -151,10 +151,10 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
     with connection.makefile("rb") as answers:
 
         def read(count: int) -> bytes:
-            found = answers.read(count)
-            if len(found) != count:
+            received = answers.read(count)
+            if len(received) != count:
                 raise EOFError
-            return found
+            return received
 
         if read(1) == UNKNOWN:
             raise LocalError(
@@ -165,6 +165,6 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
             (left,) = read(1)
             hint = f"type it again: {left} more attempts" if left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)
-        token = joiner.open(read(*LENGTH.unpack(read(LENGTH.size))))
+        token = joiner.decrypt(read(*LENGTH.unpack(read(LENGTH.size))))
         connection.sendall(joiner.receipt())
     return token.decode("ascii", "replace")

@@ -1,8 +1,7 @@
 """The process that gives out tokens for short codes: `python -m smeg.edges.serving.code_server PORT [GROUP]`.
 
 It runs only while a code is valid. It is separate from smeg-node, so strangers connect to a process that has no rights
-on this machine and no keys of the mesh. Also, the daemon need not keep SPAKE2 and its OpenSSL in memory. Codes and
-tokens are only in the memory of this process.
+on this machine and no keys of the mesh. Codes and tokens are only in the memory of this process.
 
 `smeg-cli` and `smeg-api` hand tokens to it over a local socket. The name of this socket is valid in this network
 namespace, like the port. One line of JSON goes each way. Root, the user who started the process, and the group of the
@@ -12,34 +11,44 @@ daemon's control socket may use it.
 from __future__ import annotations
 
 import asyncio
+
+# `getaddrinfo` imports this late, when this process may no longer be allowed to read Python's own folder.
+import encodings.idna  # noqa: F401
 import os
 import socket
 import struct
 import sys
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from ipaddress import IPv6Address
 from typing import Any
 
 import orjson
 
+from smeg.documents.endpoints import Endpoint
 from smeg.edges.serving.control_group import is_in_group
-from smeg.edges.serving.router_port import RouterPort
+from smeg.edges.system.port_mapping import PortMappings
 from smeg.errors import LocalError, RemoteError
 from smeg.local.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.local.codes import ActiveCodes
+from smeg.schedule import Schedule
 
 LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""
-ANSWERED, UNKNOWN, WRONG = b"\0", b"\1", b"\2"
-"""The first byte of an answer."""
+# The first byte of an answer.
+ANSWERED = b"\0"
+UNKNOWN = b"\1"
+WRONG = b"\2"
 MAX_LOCAL_REQUEST = 64 * 1024
 """bytes."""
 _EXCHANGE_TIMEOUT = 15.0
 """seconds that one exchange may take."""
 MAX_SILENT = 256
 """connections on which nothing has arrived yet."""
+_LEASE = 600
+"""seconds after which a router closes the port that it has opened, in case this process is killed."""
 _NOBODY = 65534
 
 
@@ -78,6 +87,42 @@ def _network(peer: tuple[str, int] | None) -> bytes:
     return address.packed if address.ipv4_mapped is not None else address.packed[:8]
 
 
+class RouterPort:
+    """Has the router forward the port for codes, from the first `open` until `close`."""
+
+    def __init__(self, number: int) -> None:
+        """`number` is the TCP port of this host."""
+        self._own = "TCP", number
+        self._mappings = PortMappings(os.urandom(12), _LEASE)
+        self._thread = ThreadPoolExecutor(1, "router-port")
+        self._renewal: asyncio.Task[None] | None = None
+
+    async def open(self) -> Endpoint | None:
+        """Ask the router to open the port, and wait for its answer. Returns the endpoint, or None if the router does
+        not open it."""
+        endpoint = await self._renew()
+        if self._renewal is None:
+            self._renewal = asyncio.create_task(self._keep_open())
+        return endpoint
+
+    async def close(self) -> None:
+        if self._renewal is not None:
+            self._renewal.cancel()
+        await asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.close)
+        self._thread.shutdown()
+
+    async def _keep_open(self) -> None:
+        while True:
+            await asyncio.sleep(self._mappings.seconds_until_check())
+            await self._renew()
+
+    async def _renew(self) -> Endpoint | None:
+        request = asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.keep_open, [self._own])
+        with suppress(LocalError):
+            return (await request)[self._own]
+        return None
+
+
 class CodeServer:
     """Only `owner`, root and the processes in `group` may offer tokens."""
 
@@ -88,23 +133,29 @@ class CodeServer:
         self._silent = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
+        self._first_offer_by: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
+        """Until when this process waits for the token of the user who has started it. None once there was one."""
 
     async def run(self, public: socket.socket, local: socket.socket) -> None:
         """Serve until no code is valid any more."""
         local_task = asyncio.create_task(self._accept_local(local, public.getsockname()[1]))
         async with await asyncio.start_server(self._serve_remote, sock=public):
-            # The user who started this process offers a token next.
-            deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
-            while deadline is not None:
+            while (seconds := self._seconds_until_next_expiry()) is not None:
                 self._changed.clear()
                 with suppress(TimeoutError):
-                    async with asyncio.timeout(max(0.0, deadline - time.monotonic())):
+                    async with asyncio.timeout(seconds):
                         await self._changed.wait()
-                self._codes.expire(time.monotonic())
-                deadline = self._codes.next_deadline()
         local_task.cancel()
         if self._router is not None:
             await self._router.close()
+
+    def _seconds_until_next_expiry(self) -> float | None:
+        """None if there is nothing left to serve or to wait for."""
+        schedule = Schedule(time.monotonic())
+        self._codes.remove_expired(schedule)
+        if schedule.is_due(self._first_offer_by):
+            self._first_offer_by = None
+        return None if schedule.deadline is None else schedule.deadline - schedule.now
 
     async def _accept_local(self, local: socket.socket, port: int) -> None:
         # asyncio's own server would call `listen` again. Then clients would see the user that this process has become
@@ -130,6 +181,7 @@ class CodeServer:
         await _close(writer)
 
     def _add_code(self, request: dict[str, Any]) -> dict[str, Any]:
+        self._first_offer_by = None
         try:
             deadline = time.monotonic() + float(request["seconds"])
             number, words = self._codes.add(str(request["token"]).encode(), deadline)
@@ -163,13 +215,13 @@ class CodeServer:
             return
         inviter = Inviter(number, code.words, message)
         writer.write(ANSWERED + inviter.answer)
-        if not inviter.is_right(await reader.readexactly(PROOF_BYTES)):
-            writer.write(WRONG + bytes([code.attempts]))
+        if not inviter.check_proof(await reader.readexactly(PROOF_BYTES)):
+            writer.write(WRONG + bytes([code.attempts_left]))
             return
-        box = inviter.give(code.token)
+        box = inviter.encrypt(code.token)
         writer.write(ANSWERED + LENGTH.pack(len(box)) + box)
-        if inviter.received(await reader.readexactly(PROOF_BYTES)):
-            self._codes.end(number, code)
+        if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):
+            self._codes.remove(number, code)
 
 
 async def _close(writer: asyncio.StreamWriter) -> None:
