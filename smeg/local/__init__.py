@@ -1,19 +1,38 @@
-"""This node's own part in a mesh. `core` passes each message to the file for that behaviour, and `requests` has the
-table of commands.
+"""This node's own part in a mesh: what it signs, as a member and as an admin.
 
-| Behaviour | Files |
+Read `saving` first. It is the one way in which anything here changes: a command or a timer makes a `Change`, which is
+saved, published and answered. After that, each behaviour can be read alone.
+
+| Shared by all behaviours | File |
 |---|---|
-| join; find the mesh again | `joining`, `contacts`; short codes: `codes`, `code_words`, `code_exchange` |
-| leave | `leaving` |
-| be a peer or a client | `own_role`, `reachability`, `dial_backs`; a client's relay: `relay` |
-| get a new certificate, or a new key | `own_certificate`, `rekeying`; the admin's side: `renewing` |
-| describe this node | `profile_commands`, `presence_reports`, `discovery` |
-| serve static clients | `static_client_host` |
-| notice an end, or a copy of the state | `membership_alarms`, `restored`, `second_daemon` |
-| as an admin, decide who is in | `invitations`, `evicting`, `confirming`, `granting` |
-| as an admin, run the mesh | `admins`, `mesh_rules`, `ipv4_setting`, `admin_duties` |
+| a change is saved, published and answered | `saving` |
+| the table of commands; their arguments | `requests`, `arguments` |
+| entering the mesh, and the list of behaviours; the states | `core`, `progress` |
+| the shared state: members, admin keys, configuration | `context`, `directory`, `authority`, `settings` |
+| when this node's documents are signed again; a second daemon with the same keys | `publishing` |
+| signing the record and the annexes; reading them from the disk | `record`, `annexes`, `remembered` |
 
-All of them work with the `context`: `progress` has the states, `directory` the other members, `authority` an admin's
-keys, and `settings` the configuration. `record` and `annexes` write this node's documents, and `publishing` decides
-when. `saving` has them on disk before they are sent, and `remembered` reads them after a start.
+| Behaviour of every node | File |
+|---|---|
+| join; find the mesh again | `joining`, `contacts` |
+| exchange a short code for a token | `codes`, `code_words`, `code_exchange` |
+| leave | `leaving` |
+| be a peer or a client; the tests for that; their messages | `own_role`, `reachability`, `dial_backs` |
+| name a client's relay in the record | `relay` |
+| learn the address that other members see | `discovery` |
+| publish an alias, a description or a service | `profile_commands` |
+| adopt a new certificate; get a new key | `own_certificate`, `rekeying` |
+| report which members this node sees | `presence_reports` |
+| serve static clients | `static_client_host` |
+| warn that the membership ends, or has ended | `membership_alarms` |
+| start from a backup | `restored` |
+
+| Behaviour of an admin | File |
+|---|---|
+| make, list and end tokens | `invitations` |
+| evict | `evicting` |
+| change a member's rights; renew its certificate | `granting`, `renewing` |
+| add and remove admins; the root key | `admins` |
+| sign the rules; choose the IPv4 network | `mesh_rules`, `ipv4_setting` |
+| confirm members; list the history | `confirming`, `history_lists` |
 """

@@ -10,7 +10,6 @@ from binascii import a2b_base64
 from dataclasses import replace
 from math import inf
 
-from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_admin_change, seal_admin_removal
@@ -19,17 +18,18 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
-from smeg.local.authority import LIFETIME, Authority, integer_argument
-from smeg.local.context import Arguments, MeshContext, Signed
+from smeg.local.arguments import Arguments, integer_argument
+from smeg.local.authority import LIFETIME, Authority
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Purpose
+from smeg.local.saving import Change
 
 COMMANDS = frozenset({"admin-list", "admin-add", "admin-remove", "root-use", "root-forget"})
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
 
 
-def list_admins(context: MeshContext, arguments: Arguments) -> Signed:
+def list_admins(context: MeshContext, arguments: Arguments) -> Change:
     directory, rows = context.directory, []
     for admin in _newest_certificates(directory):
         holder = directory.holder(admin)
@@ -43,7 +43,7 @@ def list_admins(context: MeshContext, arguments: Arguments) -> Signed:
                 "self": holder is not None and holder.key == directory.own,
             }
         )
-    return (), {"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()}
+    return Change(answer={"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()})
 
 
 def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
@@ -53,32 +53,31 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 # Adding.
 
 
-def add_admin(context: MeshContext, arguments: Arguments) -> Signed:
-    context.authority.root()
+def add_admin(context: MeshContext, arguments: Arguments) -> Change:
+    context.authority.root()  # Raises if the root key is not here.
     target = context.directory.find_any(str(arguments.get("node", "")))
     answer = {"admin": target.record.name, "node": node_id(target.key)}
     if target.key in context.directory.admin_nodes():
-        return (), {**answer, "already": True}
+        return Change(answer={**answer, "already": True})
     # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
     # serial.
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
     ended = [each.serial for each, about in changes if isinstance(about, AdminCertificate) and about.key == target.key]
     serial = max(context.wall(), max(ended, default=0) + 1)
     grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
-    return _appoint(context, target.key, serial, grant, at=0), answer
+    return Change(documents=_appoint(context, target.key, serial, grant, at=0), answer=answer)
 
 
-def renew_admins(context: MeshContext) -> list[tuple[bytes, ...]]:
-    """The documents that renew the certificates of admins after half of their time, if the root key is here."""
+def renew_admins(context: MeshContext) -> None:
+    """Renew the certificates of admins after half of their time, if the root key is here."""
     if not context.authority.has_root():
-        return []
+        return
     wall = context.wall()
-    # The serial says since when a node has been an admin, so it stays the same.
-    return [
-        _appoint(context, admin.key, admin.serial, replace(admin.grant, expires=wall + LIFETIME), at=wall)
-        for admin in _newest_certificates(context.directory)
-        if 2 * (admin.grant.expires - wall) < LIFETIME
-    ]
+    for admin in _newest_certificates(context.directory):
+        if 2 * (admin.grant.expires - wall) < LIFETIME:
+            # The serial says since when a node has been an admin, so it stays the same.
+            grant = replace(admin.grant, expires=wall + LIFETIME)
+            context.saving.commit(Change(documents=_appoint(context, admin.key, admin.serial, grant, at=wall)))
 
 
 def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
@@ -91,17 +90,17 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 # Removing.
 
 
-def remove_admin(context: MeshContext, arguments: Arguments) -> Signed:
+def remove_admin(context: MeshContext, arguments: Arguments) -> Change:
     """Remove an admin, and void what it has signed in the last `undo` seconds."""
     directory, text = context.directory, str(arguments.get("node", ""))
-    undo = integer_argument(arguments, "undo", 0, 0, LIFETIME)
+    undo = integer_argument(arguments, "undo", default=0, high=LIFETIME, command="admin remove")
     admin = _find(directory, text)
     if all(other.key == admin.key for other in directory.admins):
         hint = "make another member an admin first: `smeg-cli admin add`"
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     holder = directory.holder(admin)
     answer = {"removed": holder.record.name if holder is not None else "", "key": node_id(admin.key)}
-    return _sign_removal(context, admin, undo), answer
+    return Change(documents=_sign_removal(context, admin, undo), answer=answer)
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -145,15 +144,15 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
     if (count := len(still_valid)) > MAX_STILL_VALID:
         message = f"this admin has signed {count} documents that are in use, and the limit is {MAX_STILL_VALID}"
-        hint = "undo what it did lately (`smeg-cli admin remove --undo`), or make a new mesh"
+        hint = "undo what it did recently (`smeg-cli admin remove --undo`), or make a new mesh"
         raise LocalError("too-many-admitted", message, hint)
     changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, still_valid)
     return by.document.raw, *(change.raw for change in changes)
 
 
 def _documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> frozenset[bytes]:
-    """The prefixes of the hashes of all documents that were signed under these admin certificates, are in use now, and
-    were at the time `until`."""
+    """The hash prefixes of all documents that are in use, and were signed under these admin certificates no
+    later than `until`."""
     hashes = [
         certified.signed_by_admin
         for member in directory.everybody().values()
@@ -167,24 +166,27 @@ def _documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes]
 # The root key.
 
 
-def change_root_key(context: MeshContext, request: m.Request, now: float) -> list[Message]:
-    """Save the root key on this node, or delete it."""
-    saving, stored = context.saving, context.saving.stored
-    if saving.is_pending(Purpose.ROOT_KEY):
-        raise LocalError("busy", "the root key is being saved", "try again in a moment")
-    root = _key_in(request.arguments) if request.command == "root-use" else None
-    if root is not None and node_key(root) != stored.root:
+def use_root_key(context: MeshContext, arguments: Arguments) -> Change:
+    root, stored = _key_in(arguments), context.saving.stored
+    if node_key(root) != stored.root:
         raise LocalError("wrong-root", f"this is not the root key of {stored.name}", "give the file of that mesh")
-    answer = {"mesh": stored.name}
+    return _set_root_key(context, root)
+
+
+def forget_root_key(context: MeshContext, arguments: Arguments) -> Change:
+    return _set_root_key(context, None)
+
+
+def _set_root_key(context: MeshContext, root: Secret | None) -> Change:
+    stored = context.saving.stored
     if root == stored.root_seed:
-        return [m.Reply(request.ticket, {**answer, "already": True})]
+        return Change(answer={"mesh": stored.name, "already": True})
 
     def saved(now: float) -> list[Message]:
         context.authority.set_root_key(root)
         return []
 
-    changed = replace(stored, root_seed=root)
-    return saving.save_files(Purpose.ROOT_KEY, changed, now, reply=m.Reply(request.ticket, answer), on_saved=saved)
+    return Change(files=replace(stored, root_seed=root), answer={"mesh": stored.name}, on_saved=saved)
 
 
 def _key_in(arguments: Arguments) -> Secret:

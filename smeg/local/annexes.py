@@ -1,11 +1,11 @@
-"""This node's own annexes in one mesh: what they should contain, which of them have to be written again, and when.
+"""This node's own annexes in one mesh. An annex is a signed document beside the record, with a label and a body.
 
-They share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
-these, the record's floor is raised above all annexes, and those that still have contents are written again above it.
+Behaviours `set` the bodies, and the Routing core supplies the advertisements. `revise` signs the annexes that differ,
+and `publishing` commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the node
+waits a little longer: it does not know immediately everything that it can advertise, and would withdraw the rest.
 
-Publications are a short time apart. After a start the node waits longer: it does not know at once everything that it
-can advertise, and would withdraw the rest. Nothing is written before the first `AdvertisementsChanged`. This file
-neither sends nor saves.
+Annexes share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
+these, the record's floor is raised above all annexes, and the annexes with contents are signed again above it.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
 from smeg.routing.received_advertisements import AFTER_START
 
-APART = 0.1
+MIN_INTERVAL = 0.1
 """seconds between two publications."""
 AFTER_CONFLICT = 1.0
 """seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
@@ -33,8 +33,8 @@ a copy of the state, and the two must not race each other."""
 TOO_MANY = "too-many-offers"
 MAX_WITHDRAWN = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
-MOST = MAX_ANNEXES - MAX_WITHDRAWN
-"""The most labels with contents. Together with the withdrawn ones, they are no more than other nodes keep."""
+MAX_WITH_BODY = MAX_ANNEXES - MAX_WITHDRAWN
+"""The most labels with contents. Together with the withdrawn labels, this is the limit of other nodes."""
 
 
 class OwnAnnexes:
@@ -50,7 +50,7 @@ class OwnAnnexes:
         self._advertised: m.AdvertisementsChanged | None = None
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes in the replica, which the other members know, too."""
-        self._dirty = False
+        self._changed = False
         """Whether anything has changed since the last `revise`."""
         self._publish_at = 0.0
         self._left_out = 0
@@ -60,28 +60,26 @@ class OwnAnnexes:
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         """Start publishing after this node was admitted."""
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
-        self._writer.merge_known(self._replicated.values())
-        self._keep_evictions(self._writer)
+        self._writer.merge(self._replicated.values())
+        self._resume_evictions(self._writer)
         self._publish_at = now if self._writer.empty else now + AFTER_START
 
-    def update(self, message: m.AdvertisementsChanged | m.AnnexesChanged, now: float) -> bool:
-        """Return whether other members know newer annexes of this node than it does itself."""
-        if isinstance(message, m.AdvertisementsChanged):
-            self._advertised, self._dirty = message, True
+    def set_advertisements(self, message: m.AdvertisementsChanged) -> None:
+        self._advertised = message
+        self._changed = True
+
+    def adapt_to_replica(self, message: m.AnnexesChanged, now: float) -> bool:
+        """Returns whether other members have newer annexes of this node than it has signed itself."""
+        before = self._replicated
+        self._replicated = message.annexes.get(self._node, {})
+        if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
             return False
-        before, self._replicated = self._replicated, message.annexes.get(self._node, {})
-        if (
-            self._replicated is before
-            or self._writer is None
-            or not self._writer.merge_known(self._replicated.values())
-        ):
-            return False
-        self._dirty = True
+        self._changed = True
         self._publish_at = max(self._publish_at, now + AFTER_CONFLICT)
-        self._keep_evictions(self._writer)
+        self._resume_evictions(self._writer)
         return True
 
-    def _keep_evictions(self, writer: AnnexWriter) -> None:
+    def _resume_evictions(self, writer: AnnexWriter) -> None:
         """The static clients that this node has evicted are stored nowhere but in their annex."""
         self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
 
@@ -90,8 +88,9 @@ class OwnAnnexes:
 
     def set(self, label: str, body: bytes) -> None:
         """Publish this body under a label. An empty one withdraws the annex."""
-        self._dirty |= body != self.body(label)
-        self._bodies[label] = body
+        if body != self.body(label):
+            self._bodies[label] = body
+            self._changed = True
 
     def fits(self, label: str, body: bytes) -> bool:
         """Whether a body is small enough to be published."""
@@ -101,28 +100,26 @@ class OwnAnnexes:
             return False
         return True
 
-    def due(self) -> float | None:
+    def next_revision_at(self) -> float | None:
         """When to call `revise`. None if nothing has changed."""
-        return self._publish_at if self._dirty and self._advertised is not None and self._writer is not None else None
+        return self._publish_at if self._changed and self._advertised is not None else None
 
     def revise(self, now: float) -> tuple[bytes, ...]:
-        """The annexes to publish now. Empty before `due`."""
-        at, advertised = self.due(), self._advertised
-        if at is None or now < at:
-            return ()
+        """Sign the annexes that differ from the published ones."""
+        advertised = self._advertised
         assert self._writer is not None and advertised is not None
-        self._dirty = False
+        self._changed = False
         bodies = {label: body for label, body in self._bodies.items() if body}
         if advertised.number:
             bodies[ipv4.LABEL] = ipv4.body(advertised.number)
         if advertised.shares or advertised.ipv4_for_all:
             bodies[shares.LABEL] = shares.body(advertised.shares)
-        chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MOST - len(bodies))
+        chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies))
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
         documents = self._writer.set_wanted(bodies)
         if documents:
-            self._publish_at = now + APART
+            self._publish_at = now + MIN_INTERVAL
         return documents
 
     def alarms(self) -> list[Message]:
@@ -139,9 +136,9 @@ class OwnAnnexes:
 
 
 class AnnexWriter:
-    """Signs the annexes that differ. `record` provides the counter and the floor. `known` are the annexes on disk."""
+    """Signs the annexes that differ. `record` provides the counter and the floor."""
 
-    def __init__(self, mesh: str, identity: Secret, record: OwnRecordWriter, known: Iterable[Annex] = ()) -> None:
+    def __init__(self, mesh: str, identity: Secret, record: OwnRecordWriter, on_disk: Iterable[Annex] = ()) -> None:
         self._mesh = mesh
         self._identity = identity
         self._record = record
@@ -150,12 +147,11 @@ class AnnexWriter:
         self._refused: set[str] = set()
         self.problems: list[Problem] = []
         """Annexes that could not be written, since the caller last took this list."""
-        for annex in known:
-            self._merge_one(annex)
+        self.merge(on_disk)
 
     @property
     def empty(self) -> bool:
-        """Whether no annex with contents is known here."""
+        """Whether no annex has a body."""
         return not any(annex.body for annex in self._newest.values())
 
     def body(self, label: str) -> bytes:
@@ -163,23 +159,21 @@ class AnnexWriter:
         annex = self._newest.get(label)
         return annex.body if annex is not None else b""
 
-    def merge_known(self, annexes: Iterable[Annex]) -> bool:
-        """Take in the annexes that other members know. Return whether any of them is newer than what is known here."""
-        # The list makes sure that all annexes are taken in: `any` would stop at the first newer one.
-        return any([self._merge_one(annex) for annex in annexes])
-
-    def _merge_one(self, annex: Annex) -> bool:
-        known = self._newest.get(annex.label)
-        if annex.counter < self._record.floor or (known is not None and annex.order <= known.order):
-            return False
-        self._newest[annex.label] = annex
-        self._record.raise_counter(annex.counter)
-        return True
+    def merge(self, annexes: Iterable[Annex]) -> bool:
+        """Add annexes of this node that exist already. Returns whether any of them is newer than the one here."""
+        has_newer = False
+        for annex in annexes:
+            newest = self._newest.get(annex.label)
+            if annex.counter >= self._record.floor and (newest is None or annex.order > newest.order):
+                self._newest[annex.label] = annex
+                self._record.raise_counter(annex.counter)
+                has_newer = True
+        return has_newer
 
     def set_wanted(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
         """The annexes to publish, in this order, so that exactly `bodies` are in effect. Empty if they are already.
-        `bodies` has at most `MOST` labels."""
-        assert len(bodies) <= MOST, "what there is room for was chosen before"
+        `bodies` has at most `MAX_WITH_BODY` labels."""
+        assert len(bodies) <= MAX_WITH_BODY
         wanted = self._writable(bodies)
         withdrawn = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
         gone = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
@@ -192,8 +186,7 @@ class AnnexWriter:
             for label in (*withdrawn, *gone):
                 del self._newest[label]
         for label, body in wanted.items():
-            known = self._newest.get(label)
-            if rewrite_all or known is None or known.body != body:
+            if rewrite_all or self.body(label) != body:
                 documents.append(self._write(label, body))
         return tuple(documents)
 
@@ -221,6 +214,5 @@ class AnnexWriter:
 
     def _check(self, label: str, body: bytes) -> None:
         """Raise `LocalError` if this body cannot be written as an annex."""
-        known = self._newest.get(label)
-        if known is None or known.body != body:
+        if self.body(label) != body:
             seal_annex(self._mesh, self._record.certified.node, label, MAX_COUNTER, body, self._identity)

@@ -10,9 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from ipaddress import IPv4Network
-from typing import Any
 
+from smeg import messages as m
 from smeg.clock import check_clock
+from smeg.core import Message
 from smeg.dns_labels import WORDS, meant, spelt
 from smeg.documents.addresses import NODE_ID, ids_beginning, mesh_id, node_id
 from smeg.documents.admin_documents import root_certificate
@@ -31,9 +32,11 @@ from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, NodeKey, Secret, new_secret, node_key, x25519_public
 from smeg.documents.records import Member
 from smeg.documents.signed_settings import Setting, seal_setting
+from smeg.documents.signing import MAX_PREFIXES
 from smeg.documents.tokens import MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
+from smeg.local.arguments import Arguments, integer_argument
 from smeg.model import ipv4
 from smeg.model.stored import StoredMesh
 from smeg.requests import TOKEN_HOURS
@@ -100,19 +103,20 @@ class Authority:
         wall: Callable[[], int],
         identity: Secret | None = None,
     ) -> None:
-        self.mesh = stored.id
-        self.verifier = verifier
-        self.wall = wall
+        self._verifier = verifier
+        self._wall = wall
         self._stored = stored
         self._identity = identity
         self._admins: tuple[AdminCertificate, ...] | None = None
+        """None until the Membership actor has reported them."""
         self._entropy = entropy
 
-    def set_admins(self, admins: tuple[AdminCertificate, ...]) -> None:
-        self._admins = admins
+    def update(self, message: Message) -> None:
+        if isinstance(message, m.AuthorityChanged):
+            self._admins = message.admins
 
     def set_root_key(self, root: Secret | None) -> None:
-        """None means that it is no longer on this node."""
+        """None means that the root key is no longer on this node."""
         self._stored = replace(self._stored, root_seed=root)
 
     def has_root(self) -> bool:
@@ -132,7 +136,7 @@ class Authority:
         seeds = [seed for seed in (self._stored.admin_seed, self._identity) if seed is not None]
         certificates = list(self._admins or ())
         if self._admins is None:
-            own = map(self.verifier.read, self._stored.admission)
+            own = map(self._verifier.read, self._stored.admission)
             certificates = [statement for statement in own if isinstance(statement, AdminCertificate)]
         for seed in seeds:
             key = node_key(seed)
@@ -157,20 +161,22 @@ class Authority:
                 f"the root key of {self._stored.name} is not on this node",
                 "run this on the machine that created the mesh, or bring the key here with `smeg-cli root use FILE`",
             )
-        certificate = self.verifier.read(root_certificate(seed).raw)
+        certificate = self._verifier.read(root_certificate(seed).raw)
         assert isinstance(certificate, AdminCertificate)
         return certificate, seed
 
-    def invite(self, arguments: Mapping[str, Any], contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
+    def invite(self, arguments: Arguments, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
         """Make a token. Returns it with the documents that record it, of which the last is the invitation. Raises
         `LocalError`.
 
         `arguments`: uses, expires (seconds), role, prefixes, exit.
         """
         admin, seed = self.admin()
-        check_clock(self.wall())
-        uses = integer_argument(arguments, "uses", 1, 1, MAX_USES)
-        lifetime = integer_argument(arguments, "expires", TOKEN_HOURS * 3600, 1, LIFETIME)
+        check_clock(self._wall())
+        uses = integer_argument(arguments, "uses", default=1, low=1, high=MAX_USES, command="invite")
+        lifetime = integer_argument(
+            arguments, "expires", default=TOKEN_HOURS * 3600, low=1, high=LIFETIME, command="invite"
+        )
         try:
             role = Role(arguments.get("role", "peer"))
             prefixes = tuple(ipv4.read(str(prefix)) for prefix in arguments.get("prefixes") or ())
@@ -182,26 +188,26 @@ class Authority:
                 "this node does not know an address where others can reach it",
                 "set publicEndpoint in the configuration",
             )
-        if len(prefixes) > 64:
-            raise LocalError("bad-argument", "an invitation can have at most 64 prefixes", _SEE_HELP)
+        if len(prefixes) > MAX_PREFIXES:
+            raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
         exit_allowed = bool(arguments.get("exit", False))
         # The certificate of the root key never ends.
-        expires = min(admin.grant.expires, self.wall() + LIFETIME)
-        if expires <= self.wall():
+        expires = min(admin.grant.expires, self._wall() + LIFETIME)
+        if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
             raise LocalError("admin-expired", "the admin certificate of this node has expired", hint)
         grant = Grant(role, prefixes, exit_allowed, expires)
         token_key = new_secret(self._entropy)
-        deadline = min(self.wall() + lifetime, expires)
-        invite = new_invite(admin.document, seed, node_key(token_key), self.wall(), uses, deadline, grant, TERM)
+        deadline = min(self._wall() + lifetime, expires)
+        invite = new_invite(admin.document, seed, node_key(token_key), self._wall(), uses, deadline, grant, TERM)
         token = write_token(self._stored.name, admin.document, invite, token_key, contacts)
         return token, (admin.document.raw, invite.raw)
 
-    def set(self, name: str, value: bytes, before: Setting | None) -> tuple[bytes, ...]:
+    def sign_setting(self, name: str, value: bytes, before: Setting | None) -> tuple[bytes, ...]:
         """The documents that give the whole mesh a setting, instead of the version `before`. Raises `LocalError`."""
         admin, seed = self.admin()
         version = before.version + 1 if before is not None else 1
-        signed = seal_setting(self.mesh, name, version, value, admin.document, seed, self.wall())
+        signed = seal_setting(self._stored.id, name, version, value, admin.document, seed, self._wall())
         return admin.document.raw, *(document.raw for document in signed)
 
 
@@ -235,14 +241,3 @@ def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]
         hint = "`smeg-cli members MESH` lists them" if members else no_mesh
         raise LocalError("unknown-node", f"no member is called {text!r}", hint)
     return found
-
-
-def integer_argument(arguments: Mapping[str, Any], name: str, default: int, low: int, high: int) -> int:
-    """An argument of a request that has to be a whole number from `low` to `high`. Raises `LocalError`."""
-    value = arguments.get(name, default)
-    if isinstance(value, float) and value.is_integer():
-        value = int(value)
-    if type(value) is not int or not low <= value <= high:
-        message = f"{name} is {value!r}, not a whole number from {low} to {high}"
-        raise LocalError("bad-argument", message, _SEE_HELP)
-    return value

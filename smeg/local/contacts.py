@@ -16,29 +16,29 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.tokens import MAX_CONTACTS, Contact
-from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Purpose, Saving
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
 from smeg.membership.introductions import presentation
 from smeg.membership.range_digest import EMPTY
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
-CONTACTS_AFTER = 5.0
-"""Seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
-CONTACTS_EVERY = 60.0
+REFRESH_DELAY = 5.0
+"""seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
+MIN_REFRESH_INTERVAL = 60.0
 """The shortest time between two refreshes, in seconds."""
-AGAIN = 2.0
+INTRODUCTION_INTERVAL = 2.0
 """seconds between two rounds of introductions."""
 
 
-class StoredContacts:
-    def __init__(self, directory: MemberDirectory, saving: Saving) -> None:
-        self._directory = directory
-        self._saving = saving
+class StoredContacts(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._directory = context.directory
+        self._saving = context.saving
         self._refresh_at: float | None = None
-        self._refreshed_at = -CONTACTS_EVERY
-        self._reported = m.MembersFoundAt(saving.stored.id, 0, {})
+        self._refreshed_at = -MIN_REFRESH_INTERVAL
+        self._reported = m.MembersFoundAt(context.mesh, 0, {})
 
     def report_code_endpoints(self) -> list[Message]:
         """Report the endpoints at which the short codes of members were answered, if they have changed."""
@@ -48,33 +48,30 @@ class StoredContacts:
         self._reported = m.MembersFoundAt(self._reported.mesh, self._reported.version + 1, endpoints)
         return [self._reported]
 
-    def add(self, contact: Contact, now: float) -> list[Message]:
-        """Save a contact before all others."""
+    def add(self, contact: Contact) -> list[Message]:
+        """Save a contact at the top of the list."""
         others = (each for each in self._saving.stored.contacts if each.curve != contact.curve)
-        return self._save((contact, *others)[:MAX_CONTACTS], now)
+        return self._save((contact, *others)[:MAX_CONTACTS])
 
-    def members_changed(self, now: float) -> None:
-        if self._refresh_at is None:
-            self._refresh_at = max(now + CONTACTS_AFTER, self._refreshed_at + CONTACTS_EVERY)
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged) and self._refresh_at is None:
+            self._refresh_at = max(now + REFRESH_DELAY, self._refreshed_at + MIN_REFRESH_INTERVAL)
 
-    def refresh(self, schedule: Schedule, active: bool) -> list[Message]:
-        """Save the current contacts if they have changed. This waits until the node is `active` in the mesh."""
-        if not schedule.is_due(self._refresh_at):
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Save the current contacts if they have changed."""
+        if self._saving.is_writing_files or not schedule.is_due(self._refresh_at):
             return []
-        now = schedule.now
-        if not active or self._saving.is_pending(Purpose.PROFILE):
-            self._refresh_at = now + CONTACTS_AFTER
-            return []
-        self._refresh_at, self._refreshed_at = None, now
+        self._refresh_at = None
+        self._refreshed_at = schedule.now
         contacts = self._directory.contacts(MAX_CONTACTS, self._code_endpoints())
-        return self._save(contacts, now) if contacts and contacts != self._saving.stored.contacts else []
+        return self._save(contacts) if contacts and contacts != self._saving.stored.contacts else []
 
     def _code_endpoints(self) -> dict[bytes, Endpoint]:
         return {contact.curve: contact.found for contact in self._saving.stored.contacts if contact.found is not None}
 
-    def _save(self, contacts: tuple[Contact, ...], now: float) -> list[Message]:
-        saves = self._saving.save_files(Purpose.CONTACTS, replace(self._saving.stored, contacts=contacts), now)
-        return [*self.report_code_endpoints(), *saves]
+    def _save(self, contacts: tuple[Contact, ...]) -> list[Message]:
+        self._saving.commit(Change(files=replace(self._saving.stored, contacts=contacts)))
+        return self.report_code_endpoints()
 
 
 def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> list[Message]:
@@ -104,21 +101,23 @@ class Introduction:
 
     def begin(self, now: float, just_joined: bool) -> None:
         """Start asking. `just_joined` says that the first contact has just let this node in."""
-        self._next_round_at, self._rounds, self._just_joined = now, 0, just_joined
+        self._next_round_at = now
+        self._just_joined = just_joined
         if just_joined:
             self._first_contact = 0
 
     def members_changed(self, members: Members, contacts: tuple[Contact, ...]) -> None:
         """Other members are known now. Stop asking if that is enough: for a node that has just joined, it always is."""
-        known = sum(members.holder(contact.curve) is not None for contact in contacts)
-        if self._just_joined or 2 * known >= len(contacts) or 2**self._rounds > len(contacts):
+        among_members = [contact for contact in contacts if members.holder(contact.curve) is not None]
+        has_asked_all = 2**self._rounds > len(contacts)
+        if self._just_joined or 2 * len(among_members) >= len(contacts) or has_asked_all:
             self._next_round_at = None
 
     def poll(self, stored: StoredMesh, own: Record, schedule: Schedule) -> list[Message]:
         """Introduce this node to the next contacts, if it is time."""
         if not schedule.is_due(self._next_round_at):
             return []
-        self._next_round_at = schedule.now + AGAIN
+        self._next_round_at = schedule.now + INTRODUCTION_INTERVAL
         return introduce(stored, own, self._next_contacts(stored.contacts))
 
     def _next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:

@@ -1,13 +1,12 @@
-"""The state that all parts of this node's work in one mesh share."""
+"""The state that all behaviours of this node in one mesh share, and the base class of a behaviour."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable
 from random import Random
-from typing import Any
 
-from smeg.documents.keys import Entropy
+from smeg.core import Message
+from smeg.documents.keys import Entropy, node_key
 from smeg.documents.verifier import Verifier
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
@@ -15,24 +14,41 @@ from smeg.local.progress import Progress
 from smeg.local.publishing import Publishing
 from smeg.local.saving import Saving
 from smeg.local.settings import Keys
-
-Arguments = Mapping[str, Any]
-"""The arguments of a command."""
-Signed = tuple[tuple[bytes, ...], dict[str, Any]]
-"""The result of a command: the documents to publish, if any, and the answer."""
+from smeg.model.stored import StoredMesh
+from smeg.schedule import Schedule
 
 
-@dataclass(frozen=True, slots=True)
 class MeshContext:
-    mesh: str
-    keys: Keys
-    progress: Progress
-    directory: MemberDirectory
-    authority: Authority
-    publishing: Publishing
-    saving: Saving
-    verifier: Verifier
-    random: Random
-    entropy: Entropy
-    wall: Callable[[], int]
-    """Returns seconds since 1970."""
+    def __init__(
+        self,
+        stored: StoredMesh,
+        keys: Keys,
+        verifier: Verifier,
+        random: Random,
+        entropy: Entropy,
+        wall: Callable[[], int],
+    ) -> None:
+        self.mesh = stored.id
+        self.keys = keys
+        self.verifier = verifier
+        self.random = random
+        self.entropy = entropy
+        self.wall = wall
+        """Returns seconds since 1970."""
+        self.progress = Progress()
+        self.directory = MemberDirectory(node_key(keys.identity), stored.name)
+        self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
+        self.saving = Saving(stored)
+        self.publishing = Publishing(self.directory, keys.identity, self.saving)
+
+
+class Behaviour:
+    """Something that this node does without being asked. `core.Mesh` has the list of all behaviours."""
+
+    def update(self, message: Message, now: float) -> None:
+        """Called for each snapshot from another actor, also before this node is a member. The directory has it
+        already."""
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Do what is due. Returns the messages to send."""
+        return []

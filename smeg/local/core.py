@@ -1,8 +1,7 @@
-"""The core of this node's own part in one mesh: it enters the mesh, and then passes each message to the file for that
-behaviour.
+"""The core of this node's own part in one mesh. It enters the mesh, and then runs the behaviours and the commands.
 
 It is a state machine over the states in `progress`. `MeshStarted` says that the node is a member and its record is on
-disk. `MeshStopped` says that the mesh has ended on this node, and why. The actors of the mesh are stopped elsewhere.
+disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the Node actor stops the mesh's actors.
 """
 
 from __future__ import annotations
@@ -15,35 +14,39 @@ from smeg import messages as m
 from smeg.clock import plausible_time
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
+from smeg.documents.records import CertifiedNode
 from smeg.documents.tokens import Token
 from smeg.documents.verifier import Verifier
-from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.admin_duties import AdminDuties
-from smeg.local.authority import Authority
+from smeg.errors import Problem, RemoteError
+from smeg.local.confirming import Confirming
 from smeg.local.contacts import Introduction, StoredContacts
-from smeg.local.context import MeshContext
-from smeg.local.directory import MemberDirectory
-from smeg.local.joining import Joining, JoinKeys, Stage
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.history_lists import HistoryLists
+from smeg.local.invitations import TokenExpiry
+from smeg.local.joining import Joining, JoinKeys, JoinResult
 from smeg.local.leaving import Leaving
-from smeg.local.membership_alarms import WARNING, MembershipAlarms
+from smeg.local.membership_alarms import MembershipAlarms
+from smeg.local.mesh_rules import MeshRules
 from smeg.local.own_certificate import OwnCertificate
 from smeg.local.own_role import OwnRole
 from smeg.local.presence_reports import PresenceReporter
-from smeg.local.progress import Progress, State
-from smeg.local.publishing import Publishing
+from smeg.local.progress import State
+from smeg.local.record import OwnRecordWriter
 from smeg.local.rekeying import Rekeying
+from smeg.local.relay import OwnRelay
 from smeg.local.remembered import about, remember
-from smeg.local.requests import command_handlers
+from smeg.local.renewing import Renewing
+from smeg.local.requests import Requests
 from smeg.local.restored import Restored
-from smeg.local.saving import Purpose, Saving
+from smeg.local.saving import Change
 from smeg.local.settings import Keys, MeshSettings, Origin
 from smeg.local.static_client_host import StaticClientHost
 from smeg.model.stored import StoredMesh
 from smeg.moved import departed
 from smeg.schedule import Schedule, Scheduled
 
-ALONE = 3.0
-"""Seconds after which a joiner becomes active even if no records of other members have arrived."""
+MEMBERS_TIMEOUT = 3.0
+"""seconds after which a joiner becomes active even if no records of other members have arrived."""
 
 __getattr__ = departed(__name__)
 
@@ -63,267 +66,251 @@ class Mesh(Scheduled):
         wall: Callable[[], int],
         token: Token | None = None,
     ) -> None:
-        node = self._node = node_key(keys.identity)
         # A large mesh has many documents. Nearly all are about other nodes, and not needed here.
-        stored = replace(stored, documents=about(node, stored.documents))
-        self._mesh = stored.id
+        stored = replace(stored, documents=about(node_key(keys.identity), stored.documents))
+        context = self._context = MeshContext(stored, keys, verifier, random, entropy, wall)
+        self._progress = context.progress
+        self._saving = context.saving
+        self._publishing = context.publishing
         self._origin = origin
         self._token = token
-        self._first_record_is_new = False
         self._joining: Joining | None = None
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
+        self._activate_at = 0.0
 
-        progress = self._progress = Progress()
-        saving = self._saving = Saving(stored)
-        directory = self._directory = MemberDirectory(node, stored.name)
-        publishing = self._publishing = Publishing(node, keys, settings, progress, saving)
-        authority = Authority(stored, verifier, entropy, wall, keys.identity)
-        context = self._context = MeshContext(
-            stored.id, keys, progress, directory, authority, publishing, saving, verifier, random, entropy, wall
-        )
-
-        self._duties = AdminDuties(context)
-        self._alarms = MembershipAlarms(stored.id, stored.name)
-        self._introduction = Introduction(node)
-        self._contacts = StoredContacts(directory, saving)
-        self._restored = Restored(context)
-        self._presence = PresenceReporter(directory, wall)
-        self._static_clients = StaticClientHost(context)
-        self._rekeying = Rekeying(context)
-        self._certificate = OwnCertificate(context, self._rekeying)
-        self._role = OwnRole(context)
+        self._alarms = MembershipAlarms(context)
+        self._contacts = StoredContacts(context)
+        self._introduction = Introduction(context.directory.own)
         self._leaving = Leaving(context)
-
-        self._handlers = command_handlers(
+        self._presence = PresenceReporter(context)
+        self._rekeying = Rekeying(context)
+        self._relay = OwnRelay(context.directory.own)
+        self._renewing = Renewing(context)
+        self._restored = Restored(context)
+        self._role = OwnRole(context, settings)
+        self._static_clients = StaticClientHost(context)
+        rules = MeshRules(context)
+        self._behaviours: tuple[Behaviour, ...] = (
+            self._renewing,
+            OwnCertificate(context, self._role, self._rekeying),
+            self._rekeying,
+            self._alarms,
+            Confirming(context),
+            TokenExpiry(context),
+            HistoryLists(context),
+            rules,
+            self._static_clients,
+            self._contacts,
+            self._presence,
+            self._role,
+        )
+        """They act in this order while the node is active."""
+        self._requests = Requests(
             context,
             alarms=self._alarms,
             contacts=self._contacts,
             leave=self._leaving,
             rekeying=self._rekeying,
-            renewing=self._duties.renewing,
+            renewing=self._renewing,
             role=self._role,
-            rules=self._duties.rules,
+            rules=rules,
             static_clients=self._static_clients,
         )
-
-    # The interface of a core.
 
     def begin(self, now: float) -> list[Message]:
         if self._token is None or not self._token.contacts:
             return []
         # The connection can be made while the device is still being set up.
         first = self._token.contacts[0]
-        return [m.Dial(self._mesh, first.curve, first.dial_endpoints)]
+        return [m.Dial(self._context.mesh, first.curve, first.dial_endpoints)]
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match self._progress.state, message:
             case State.WAITING, m.DeviceReady():
+                self._update(message, now)
                 return self._device_ready(message, now)
-            case State.ACTIVE, m.DeviceReady():
-                # The interface was made again, perhaps with another port.
-                self._publishing.set_listen_port(message.listen_port, message.relays)
             case State.WAITING, m.DeviceFailed() if self._origin is not Origin.RESUMED:
                 return self._end(message.problem)
             case State.WAITING, m.LinkFailed() | m.LinkAccepted() if self._token is not None:
                 self._early_links.append(message)
             case State.JOINING, m.Received(channel=m.Channel.WELCOME) if self._joining is not None:
                 try:
-                    self._joining.answer(message, now)
+                    self._joining.receive(message, now)
                 except RemoteError as error:
                     return self._end(error.problem)
             case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._joining is not None:
                 self._joining.link_changed(message, now)
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():
-                return self._role.handle(message, now)
-            case State.SAVING, m.SaveFailed() if self._origin is Origin.RESUMED:
-                # A full disk must not end a mesh that works. A new record is saved again later. Everything else was on
-                # disk before.
-                return [] if self._first_record_is_new else self._saving.saved(message.ticket, now)
+                return self._role.handle_dial_back(message, now)
             case _, m.Saved():
                 return self._saving.saved(message.ticket, now)
             case _, m.SaveFailed():
                 return self._saving.failed(message.ticket, message.problem, now)
-            case State.ACTIVE, m.HistoryKnown():
-                return self._duties.list_history(message.entries, now)
             case _, m.MembersChanged():
+                self._update(message, now)
                 return self._members_changed(message, now)
             case _, m.Request():
-                return self._request(message, now)
+                return self._requests.add(message)
             case _:
                 self._update(message, now)
         return []
 
-    # Messages.
-
     def _update(self, message: Message, now: float) -> None:
-        """Pass a snapshot from another actor on to the parts. Each one takes what it needs."""
-        self._directory.update(message)
-        parts = self._duties, self._certificate, self._presence, self._role, self._static_clients, self._restored
-        for part in (*parts, self._publishing):
-            part.update(message, now)
+        """Pass a snapshot from another actor on to everything that may need it."""
+        self._context.directory.update(message)
+        self._context.authority.update(message)
+        self._relay.update(message)
+        self._restored.update(message, now)
+        self._publishing.update(message, now)
+        for behaviour in self._behaviours:
+            behaviour.update(message, now)
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
-        self._update(message, now)
-        self._alarms.set_verdict(message.own_verdict)
         if self._alarms.removed and self._progress.is_member:
             return self._end(self._alarms.why_removed())
-        if not self._directory.is_alone():
+        if not self._context.directory.is_alone():
             self._introduction.members_changed(message.members, self._saving.stored.contacts)
-            if self._progress.state is State.SETTLING and not self._publishing.paused:
-                self._progress.settled_at = now
-        self._contacts.members_changed(now)
-        return self._alarms.alarms()
-
-    def _request(self, request: m.Request, now: float) -> list[Message]:
-        try:
-            if not self._progress.active:
-                name = self._saving.stored.name
-                raise LocalError("mesh-not-ready", f"{name} is {self._progress.state.value}", "try again soon")
-            if request.command not in self._handlers:
-                raise LocalError("unknown-command", f"a mesh does not know the command {request.command!r}")
-            return self._handlers[request.command](request, now)
-        except LocalError as error:
-            return [m.Reply(request.ticket, problem=error.problem)]
-
-    # Timers.
+            if self._progress.state is State.SETTLING:
+                self._activate_at = now
+        return self._alarms.report_verdict()
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Do what is due, and publish the changes in this node's record and annexes."""
         progress = self._progress
-        if progress.state is State.OVER:
-            return []
-        if progress.is_member and (problem := self._restored.replaced()) is not None:
-            return self._end(problem)
         out = self._advance(schedule)
-        changes = self._renew_and_sign(schedule) if progress.active else []
-        changes += self._publishing.save_annexes(schedule)
-        out += [*self._publishing.alarms(schedule), *changes]
+        out += self._requests.run_waiting(schedule.now)
+        if progress.state is State.OVER:
+            return out
         if progress.active:
-            out += self._role.decide()
-            out += self._static_clients.drop_evicted(schedule.now) if not changes else []
-            self._presence.poll(self._publishing.writer, schedule)
-        # The record is saved after the annexes, because its floor voids those that they replace.
-        out += self._publishing.save_record(schedule)
-        return out + self._saving.retry(schedule)
+            for behaviour in self._behaviours:
+                out += behaviour.act(schedule)
+        if progress.is_member:
+            out += self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
+            self._role.update_record()
+            self._relay.update_record(self._publishing.writer, schedule)
+            out += self._publishing.act(schedule)
+        return out + self._saving.act(schedule)
 
     def _advance(self, schedule: Schedule) -> list[Message]:
-        """Go on to the next state if it is time, and run the timers of the current one."""
-        if self._leaving.is_over(schedule):
-            return self._end(None)
-        out = self._join(self._joining, schedule) if self._joining is not None else []
-        if self._progress.has_settled(schedule):
-            out += self._activate(schedule.now)
-        if self._progress.active:
-            out += [*self._role.poll(schedule), *self._rekeying.forget_former_key(schedule)]
-        if self._progress.is_member:
-            out += self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
-        return out + self._contacts.refresh(schedule, self._progress.active)
-
-    def _renew_and_sign(self, schedule: Schedule) -> list[Message]:
-        """Adopt a newer certificate of this node, and sign what is due if it is an admin."""
-        checked = self._duties.check_certificates(schedule)
-        out = self._certificate.adopt_newer(schedule)
-        own, wall = self._publishing.writer.certified, self._context.wall()
-        ends_soon = own.expires - wall < WARNING
-        # The warning is over as soon as an admin has renewed the certificate.
-        if checked or (self._alarms.warned and not ends_soon):
-            outdated = self._directory.outdated() if ends_soon else ()
-            out += self._alarms.warn(own.expires, self._directory.is_time_limited(own), outdated, wall)
-        return out + self._duties.sign(schedule, regular_check=checked)
+        """Go on to the next state, if it is time."""
+        if self._progress.is_member and (problem := self._restored.why_replaced()) is not None:
+            return self._end(problem)
+        match self._progress.state:
+            case State.JOINING if self._joining is not None:
+                return self._continue_joining(self._joining, schedule)
+            case State.SETTLING if not self._restored.is_waiting(schedule) and schedule.is_due(self._activate_at):
+                return self._activate()
+            case State.LEAVING if self._leaving.is_over(schedule):
+                return self._end(None)
+        return []
 
     # Entering the mesh, in this order.
 
     def _device_ready(self, ready: m.DeviceReady, now: float) -> list[Message]:
         stored = replace(self._saving.stored, interface=ready.interface)
+        # While another program occupies the mesh's own port, the port that replaces it is not saved.
         if ready.occupied_port != stored.listen_port or not ready.occupied_port:
             stored = replace(stored, listen_port=ready.listen_port)
-        self._saving.stored, self._saving.port = stored, ready.listen_port
-        self._role.begin(ready.backend)
-        self._publishing.settings = replace(self._publishing.settings, relays=ready.relays)
+        self._saving.stored = stored
         if self._token is None:
             return self._resume(now)
         self._begin_joining(self._token, now)
         return []
 
     def _resume(self, now: float) -> list[Message]:
-        """Continue with the certificates that this node has: it has created the mesh, or was a member before."""
-        known = remember(self._saving.stored, self._node, self._context.verifier)
-        self._alarms.left = known.left
-        self._publishing.resume(known, self._context.random if self._origin is Origin.RESUMED else None, now)
-        self._presence.begin(self._publishing.writer, known.record, now)
-        self._duties.renewing.resume(known.annexes)
-        # Usually there are no records to wait for: a node that creates a mesh is alone, and a node that resumes has the
-        # members on disk.
-        return self._save_entry(now, settled_at=self._restored.begin(now))
+        """Continue with the certificates on disk: this node has created the mesh, or was a member before."""
+        context = self._context
+        on_disk = remember(self._saving.stored, context.directory.own, context.verifier)
+        self._alarms.has_left = on_disk.left
+        self._role.resume(on_disk.record)
+        writer = self._new_writer(on_disk.certified)
+        if on_disk.record is not None:
+            writer.resume(on_disk.record)
+        elif self._origin is Origin.RESUMED:
+            writer.resume_without_record(context.random)
+        self._publishing.begin(writer, on_disk.annexes, now)
+        self._renewing.resume(on_disk.annexes)
+        self._restored.begin(now)
+        return self._save_first_record(now)
 
     def _begin_joining(self, token: Token, now: float) -> None:
+        context = self._context
         self._progress.enter(State.JOINING)
-        keys = JoinKeys(self._node, self._saving.stored.wireguard, self._context.keys.curve)
-        grant = self._publishing.settings.ask_for(token.invite.grant)
+        keys = JoinKeys(context.directory.own, self._saving.stored.wireguard, context.keys.curve)
+        grant = self._role.wanted_grant(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
-        wall = plausible_time(self._context.wall(), token.invite.serial, token.invite.deadline)
-        self._joining = Joining(token, keys, grant, self._context.verifier, now, wall)
+        wall = plausible_time(context.wall(), token.invite.serial, token.invite.deadline)
+        self._joining = Joining(token, keys, grant, context.verifier, now, wall)
         for link in self._early_links:
             self._joining.link_changed(link, now)
 
-    def _join(self, joining: Joining, schedule: Schedule) -> list[Message]:
-        """Go on with joining. Once it has succeeded, save the result."""
+    def _continue_joining(self, joining: Joining, schedule: Schedule) -> list[Message]:
         out = joining.poll(schedule)
-        if joining.stage is Stage.ASKING:
-            return out
+        if joining.problem is not None:
+            return self._end(joining.explain(joining.problem, self._context.wall()))
+        return out if joining.result is None else self._joined(joining.result, schedule.now)
+
+    def _joined(self, result: JoinResult, now: float) -> list[Message]:
         self._joining = None
-        if joining.stage is Stage.FAILED or joining.certified is None:
-            return self._end(joining.why_failed(self._context.wall()))
-        now = schedule.now
-        self._publishing.join(joining.certified, joining.counter, now)
-        self._presence.begin(self._publishing.writer, None, now)
-        admission = tuple(joining.chain.ancestry([joining.certified.credential]))
-        self._saving.stored = replace(self._saving.stored, admission=admission, contacts=joining.contacts())
-        return self._save_entry(now, settled_at=now + ALONE, rules=tuple(joining.rules))
+        self._saving.stored = replace(self._saving.stored, admission=result.admission, contacts=result.contacts)
+        writer = self._new_writer(result.certified)
+        if result.earlier_counter:
+            # Everything that this node published in its earlier membership is void.
+            writer.raise_counter(result.earlier_counter)
+            writer.raise_floor(result.earlier_counter + 1)
+        self._publishing.begin(writer, (), now)
+        self._activate_at = now + MEMBERS_TIMEOUT
+        return self._save_first_record(now, result.rules)
 
-    def _save_entry(self, now: float, settled_at: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
-        """Save the mesh's files and this node's record."""
+    def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
+        wanted = replace(self._role.record_contents(certified.role), profile=self._saving.stored.profile)
+        return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
+
+    def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
+        """Save the mesh's files, this node's certificates and record, and the documents with the mesh's rules."""
         self._progress.enter(State.SAVING)
-        self._progress.settled_at = settled_at
+        self._presence.begin(now)
+        self._role.update_record()
         writer, stored = self._publishing.writer, self._saving.stored
-        may_write = writer.record is None or not self._publishing.paused
-        self._first_record_is_new = may_write and writer.revise() is not None
-        saves = self._saving.save_files(
-            Purpose.ENTRY,
-            stored,
-            now,
-            publish=(*stored.admission, *rules, self._publishing.record.raw),
-            on_saved=self._entry_saved,
-            on_failed=lambda problem, _: self._end(problem),
-        )
-        return [*self._contacts.report_code_endpoints(), *saves]
+        record_on_disk = writer.record
+        if record_on_disk is None or not self._publishing.paused:
+            writer.revise()
+        documents = (*stored.admission, *rules, self._publishing.record.raw)
 
-    def _entry_saved(self, now: float) -> list[Message]:
+        # A full disk must not end a mesh that worked before. A new record is retried, and an old one is on disk.
+        def failed(problem: Problem, now: float) -> list[Message]:
+            if self._origin is Origin.RESUMED:
+                return [m.Publish(stored.id, documents), *self._first_record_saved(now)]
+            return self._end(problem)
+
+        retry = self._origin is Origin.RESUMED and writer.record is not record_on_disk
+        self._saving.commit(
+            Change(files=stored, documents=documents, retry=retry, on_saved=self._first_record_saved, on_failed=failed)
+        )
+        return self._contacts.report_code_endpoints()
+
+    def _first_record_saved(self, now: float) -> list[Message]:
         self._progress.enter(State.SETTLING)
-        self._publishing.admitted(now)
+        self._publishing.first_record_saved(now)
         # If there are members on disk, they know this node, and a repair brings what it has missed. If thousands of
         # nodes started at once and each asked for everything, that would move gigabytes.
-        if self._directory.is_alone():
+        if self._context.directory.is_alone():
             self._introduction.begin(now, just_joined=self._origin is Origin.JOINED)
-            if self._publishing.paused and not self._saving.stored.contacts:
-                # There has never been another member.
-                self._progress.settled_at = now
-        out: list[Message] = [m.Countersign(self._mesh, self._publishing.record.credential)]
+        out: list[Message] = [m.Countersign(self._context.mesh, self._publishing.record.credential)]
         if self._alarms.removed and self._origin is Origin.RESUMED:
             out += self._end(self._alarms.why_removed())
         return out
 
-    def _activate(self, now: float) -> list[Message]:
+    def _activate(self) -> list[Message]:
         self._progress.enter(State.ACTIVE)
-        restored = self._restored.finish(now)
-        stored = self._saving.stored
-        started = m.MeshStarted(self._mesh, stored.name, str(self._publishing.address), stored.interface)
+        self._restored.finish()
         self._rekeying.publish_request()
-        return [started, m.Admitted(self._mesh, stored.admission), *self._static_clients.announce(), *restored]
+        stored = self._saving.stored
+        started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface)
+        return [started, m.Admitted(stored.id, stored.admission), *self._static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:
         if self._progress.state is State.OVER:
             return []
         self._progress.enter(State.OVER)
-        return [m.MeshStopped(self._mesh, problem)]
+        return [m.MeshStopped(self._context.mesh, problem)]

@@ -1,42 +1,133 @@
-"""Dials members that want to know whether they can be dialled (`reachability`).
+"""The protocol by which a node learns whether it can be dialled. `reachability` decides when to ask, and whom.
 
-A member is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
+| Message | From | Items |
+|---|---|---|
+| `TRY` | the asking node (`Round`) | the round's number; a secret key that its interface accepts meanwhile |
+| `TRIED` | the tester (`DialBacks`) | the round's number; the result; whether a ping through the mesh got a reply |
+
+A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
 packets to a stranger.
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from ipaddress import ip_address
 
 from smeg import messages as m
 from smeg.allowance import Allowance, Allowances
 from smeg.core import Message
 from smeg.documents.certificates import Role
-from smeg.documents.keys import KEY_BYTES, Secret
+from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
+from smeg.local.discovery import seen_address
 from smeg.model.members import Members
+from smeg.model.round_trip import RoundTrip
 from smeg.wire import Word, expect, pack, unpack
 
-RATE, AT_ONCE, ASKERS = 0.5, 4.0, 256
-"""Tests per second for one member, how many it may have at once, and how many members' allowances are remembered."""
-TOTAL_RATE, TOTAL_AT_ONCE = 5.0, 20.0
-"""Tests per second for all members together, and how many at once."""
-RESULT_BYTES = 3
-"""The bytes of a result: whether TCP and UDP got through, and whether the test came from another network.
-
-If the member was reached at an address that it does not publish, the 4 or
-16 octets of the address follow. Nodes of release 2 ignore such an answer, and have no use for it."""
+DIALS_BACK_SINCE = 2
+"""The first version of gossip with this protocol."""
 PINGS_SINCE = 6
-"""The version of gossip from which on members expect the result of a ping, too."""
+"""The first version of gossip in which `TRIED` has the result of a ping."""
+NUMBER_BYTES = 8
+RESULT_BYTES = 3
+"""A result has one byte each for whether TCP got through, whether UDP did, and whether the tester is on another
+network. It is empty if the test was not possible.
+
+If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
+release 2 ignore such a result."""
+
+ROUND_TIMEOUT = 5.0
+"""seconds to wait for the answers, or more if this node's line is slow."""
+ROUND_TRIPS = 6
+"""round trips until a tester can report a success: five for its handshake, one for the request."""
+
+RATE = 0.5
+"""tests per second for one member."""
+BURST = 4.0
+TOTAL_RATE = 5.0
+"""tests per second for all members together."""
+TOTAL_BURST = 20.0
+MAX_ASKERS = 256
+"""members whose rates are remembered."""
+
+
+class Round:
+    """The side of the asking node: one request to each of a few testers, and their answers."""
+
+    def __init__(self, mesh: str, number: int, testers: Collection[NodeKey], round_trip: RoundTrip, now: float) -> None:
+        self._mesh = mesh
+        self._number = number
+        self._began_at = now
+        self._pings: dict[NodeKey, bool] = {}
+        """By tester, whether this node has answered its ping."""
+        self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + 2)) if testers else now
+        self.unanswered = list(testers)
+        self.results: dict[NodeKey, m.DialBackResult] = {}
+        self.decides_role = True
+        self.tickets: list[int] = []
+        """The requests of users that wait for the end of this round."""
+
+    def requests(self, entropy: Entropy) -> list[Message]:
+        """Have the interface accept a new key for each tester, and send each tester its key."""
+        secrets = {tester: new_secret(entropy) for tester in self.unanswered}
+        out: list[Message] = [
+            m.DialBacksExpected(self._mesh, self._number, tuple(map(x25519_public, secrets.values())))
+        ]
+        for tester, secret in secrets.items():
+            payload = pack(Word.TRY, [self._number.to_bytes(NUMBER_BYTES, "big"), secret.reveal()])
+            out.append(m.SendMember(self._mesh, m.Channel.DIAL_BACK, tester, payload))
+        return out
+
+    def add_answer(self, message: m.Received, now: float) -> None:
+        """Raises `RemoteError` if the answer is malformed."""
+        _, items = unpack(message.payload)
+        lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)
+        number, result, *ping = expect(items, *lengths)
+        tester = message.sender
+        if tester is None or tester not in self.unanswered or int.from_bytes(number, "big") != self._number:
+            return
+        self.unanswered.remove(tester)
+        if not self.unanswered:
+            self.ends_at = now
+        if ping:
+            self._pings[tester] = ping[0] != b"\0"
+        if len(result) < RESULT_BYTES:
+            return
+        tcp, udp, outside = map(bool, result[:RESULT_BYTES])
+        # Release 2 gives up after 2 s. On a slow line, no handshake can be complete by then.
+        gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.line.smoothed
+        if not gave_up_early:
+            address = seen_address(result[RESULT_BYTES:])
+            self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
+
+    def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
+        """Have the interface forget the keys of this round, and answer the users who wait."""
+        tests = [self._row(key, members[key].record.name) for key in self.results | self._pings if key in members]
+        answer = {
+            "tests": sorted(tests, key=lambda row: str(row["member"])),
+            "silent": sorted(members[key].record.name for key in self.unanswered if key in members),
+            "too_old": outdated_peers,
+        }
+        replies = [m.Reply(ticket, answer) for ticket in self.tickets]
+        return [m.DialBacksExpected(self._mesh, self._number, ()), *replies]
+
+    def _row(self, tester: NodeKey, name: str) -> dict[str, object]:
+        row: dict[str, object] = {"member": name}
+        if tester in self.results:
+            row |= {"tcp": self.results[tester].tcp, "udp": self.results[tester].udp}
+        if tester in self._pings:
+            row["ping"] = self._pings[tester]
+        return row
 
 
 class DialBacks:
-    """Carries out the tests for the members of one mesh."""
+    """The side of a tester."""
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._members = Members()
-        self._allowances = Allowances(RATE, AT_ONCE, Allowance(TOTAL_RATE, TOTAL_AT_ONCE), ASKERS)
+        self._allowances = Allowances(RATE, BURST, Allowance(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
 
     def update(self, message: m.MembersChanged) -> None:
         self._members = message.members
@@ -44,7 +135,7 @@ class DialBacks:
     def start_test(self, message: m.Received, now: float) -> list[Message]:
         """Start the test that a member has asked for. Raises `RemoteError`."""
         _, items = unpack(message.payload)
-        number, secret = expect(items, 8, KEY_BYTES)
+        number, secret = expect(items, NUMBER_BYTES, KEY_BYTES)
         member = self._members.get(message.sender) if message.sender is not None else None
         if member is None:
             return []
@@ -57,11 +148,11 @@ class DialBacks:
 
     def report_result(self, message: m.DialledBack) -> list[Message]:
         """Send the result of a test to the member."""
-        found = message.found
-        octets = bytes((found.tcp, found.udp, found.outside)) if found is not None else b""
-        if found is not None and found.unpublished:
-            octets += ip_address(found.unpublished).packed
-        items = [message.number.to_bytes(8, "big"), octets]
+        result = message.found
+        octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
+        if result is not None and result.unpublished:
+            octets += ip_address(result.unpublished).packed
+        items = [message.number.to_bytes(NUMBER_BYTES, "big"), octets]
         member = self._members.get(message.member)
         if member is not None and member.record.protocol >= PINGS_SINCE:
             items.append(bytes((message.ponged,)))

@@ -37,7 +37,7 @@ class MemberDirectory:
     def __init__(self, own: NodeKey, mesh_name: str = "") -> None:
         self.own = own
         self.mesh_name = mesh_name
-        self._gone = FormerMembers()
+        self._former_members = FormerMembers()
         self.members = Members()
         """Without the nodes in quarantine."""
         self._offline: frozenset[NodeKey] = frozenset()
@@ -46,7 +46,7 @@ class MemberDirectory:
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
-        """The one that has been an admin for longest comes first."""
+        """The certificates of the current admins. The longest-serving admin comes first."""
         self.admin_documents: Mapping[NodeKey, AdminDocument] = {}
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self._credentials: Mapping[bytes, CertifiedNode] = {}
@@ -54,15 +54,19 @@ class MemberDirectory:
     def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
-                self._gone.remember(self.members, message.gone)
-                self.members, self.quarantined = message.members, message.quarantined
+                self._former_members.remember(self.members, message.gone)
+                self.members = message.members
+                self.quarantined = message.quarantined
             case m.AuthorityChanged():
-                self.issuers, self.admins = message.issuers, message.admins
-                self.admin_documents, self._credentials = message.admin_documents, message.credentials
+                self.issuers = message.issuers
+                self.admins = message.admins
+                self.admin_documents = message.admin_documents
+                self._credentials = message.credentials
             case m.AnnexesChanged():
                 self.annexes = message.annexes
             case m.LivenessChanged():
-                self._offline, self._pruned = message.offline, message.pruned
+                self._offline = message.offline
+                self._pruned = message.pruned
 
     def documents(self, kind: type[D]) -> list[D]:
         """The documents of one type that admins have signed."""
@@ -102,13 +106,13 @@ class MemberDirectory:
             published = self.members[holder].record.gossip
             if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
                 first.append(Contact(curve, published, endpoint))
-        known = {contact.curve for contact in first}
+        listed = {contact.curve for contact in first}
         # This is called after every change of a member. So of thousands only the first few are examined.
         peers = (
             Contact(member.certified.curve, member.record.gossip)
             for key, member in self.members.items()
             if key != self.own and member.role is Role.PEER and member.record.gossip
-            if member.certified.curve not in known
+            if member.certified.curve not in listed
         )
         return (*first, *islice(peers, limit - len(first)))
 
@@ -130,10 +134,10 @@ class MemberDirectory:
         try:
             return find_member(self.everybody(), text, self._pruned)
         except LocalError as error:
-            raise self._gone.explain(text, self.mesh_name) or error from None
+            raise self._former_members.explain(text, self.mesh_name) or error from None
 
     def outdated(self) -> list[str]:
-        """The names of members that run releases 1 and 2, to which a membership ends with its certificate."""
+        """The names of members that run releases 1 and 2, which drop a member when its certificate ends."""
         return [member.record.name for member in self.members.values() if not member.record.presence_report]
 
     def is_time_limited(self, certified: CertifiedNode) -> bool:

@@ -1,8 +1,8 @@
-"""Finds the address under which this host is seen from outside, from what the members report that it dials.
+"""Finds the address under which this host is seen from outside, from the reports of the members that it dials.
 
 A member that accepts a connection reports the address from which it came. One member may err or lie. So an address
-counts only if at least two members report it, and more than half of all that report an address which this host does not
-have itself. An address that was agreed on stays until there is agreement on another one, because the end of a
+counts only if at least two members report it, and they are the majority. Reports of this host's own addresses are left
+out. An address that was agreed on stays until there is agreement on another one, because the end of a
 connection proves nothing. A member that reports a new address may be the only one that was dialled since the change.
 Then a few others are asked.
 """
@@ -13,11 +13,11 @@ from collections import Counter, OrderedDict
 from collections.abc import Collection, Container
 from ipaddress import IPv4Address, IPv6Address
 
-AGREEING = 2
+MIN_AGREEING = 2
 """members that have to report the same address."""
-KEPT = 64
+MAX_REPORTS = 64
 """members whose reports are kept. The oldest report is dropped first."""
-ASKED = 4
+MAX_EXTRA_DIALS = 4
 """other members that are dialled because of an address on which there is no agreement. If each of them sees another
 address, dialling more does not help."""
 Address = IPv4Address | IPv6Address
@@ -44,13 +44,13 @@ class Discovery:
         """How many other members were dialled because of each address since the last agreement."""
 
     def add_report(self, curve: bytes, raw: bytes) -> None:
-        """Take in the address from which a connection came, as the member with this CURVE key reports it."""
+        """Record the address from which a connection came, as the member with this CURVE key reports it."""
         address = seen_address(raw)
         if address is None:
             return
         self._reports[curve] = address
         self._reports.move_to_end(curve)
-        if len(self._reports) > KEPT:
+        if len(self._reports) > MAX_REPORTS:
             self._reports.popitem(last=False)
 
     def forget(self, curve: bytes) -> None:
@@ -64,7 +64,7 @@ class Discovery:
         for version in (4, 6):
             votes = Counter(address for address in reported if address.version == version)
             for address, count in votes.items():
-                if count >= AGREEING and 2 * count > votes.total() and self._agreed.get(version) != address:
+                if count >= MIN_AGREEING and 2 * count > votes.total() and self._agreed.get(version) != address:
                     self._agreed[version] = address
                     self._dials.clear()
         return tuple(str(self._agreed[version]) for version in sorted(self._agreed))
@@ -73,7 +73,7 @@ class Discovery:
         """Whether to dial another member now, because an address was reported on which there is no agreement. The call
         counts as a dial."""
         for address in self._foreign_addresses(members, local):
-            if address != self._agreed.get(address.version) and self._dials[address] < ASKED:
+            if address != self._agreed.get(address.version) and self._dials[address] < MAX_EXTRA_DIALS:
                 self._dials[address] += 1
                 return True
         return False

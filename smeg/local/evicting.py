@@ -1,20 +1,20 @@
 """The command `evict`: which nodes an eviction removes, and the documents that an admin signs for it.
 
 The members that the evicted node had admitted stay, unless they joined with the same invitation as that node, or are in
-quarantine: such a member may be the evicted node itself under another name. An admin may also evict all of them.
+quarantine: such a member may be the evicted node itself under another name. An admin may also evict all of them. The
+command line and the API call these admitted members "guests".
 
-The documents are saved, and then go to the Membership actor in a `Publish`. From there they take the same path as on
-every other node: `smeg/membership/core.py` takes them in and passes them on, `smeg/membership/roster.py` drops the
-member, and `MembersChanged` makes `actors/device.py` remove its tunnel.
+The documents are saved and published like every `Change`. Then the same happens on every node, this one included:
+`smeg/membership/core.py` checks them and passes them on, `smeg/membership/roster.py` drops the member, and
+`MembersChanged` makes `actors/device.py` remove its tunnel. The evicted node ends the mesh with the problem `evicted`.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.addresses import ids_beginning, node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -22,55 +22,67 @@ from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
 from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
 from smeg.local.admins import remove_if_admin
-from smeg.local.context import MeshContext, Signed
+from smeg.local.arguments import Arguments
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.saving import Change
 from smeg.local.static_client_host import evict_static_client, find_static_client
 
 MAX_REASON = 200
 """bytes."""
 
 
-def evict(context: MeshContext, request: m.Request, now: float) -> list[Message]:
-    """Evict a node or a static client."""
-    name, reason = (str(request.arguments.get(argument, "")) for argument in ("node", "reason"))
-    if (client := find_static_client(context.directory, context.mesh, name, context.wall())) is not None:
-        return evict_static_client(context, client, request, now)
-    documents, answer = _evict_node(context, name, reason, request.arguments.get("with_guests") is True)
-    return context.saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
+def evict(context: MeshContext, arguments: Arguments) -> Change:
+    """Evict the node or static client with the name, alias or id `node`. A node that is an admin is removed as one.
 
-
-def _evict_node(context: MeshContext, name: str, reason: str, with_admitted: bool) -> Signed:
-    """Evict the node with this name, alias or id. If it is an admin, it is removed as one, too.
-
-    With `with_admitted`, `name` may also be the id of a node that was evicted before.
+    With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
     directory = context.directory
-    node, target = _find(directory, name, with_admitted)
-    evicted = [target] if target is not None else []
+    name = str(arguments.get("node", ""))
+    reason = str(arguments.get("reason", ""))
+    with_admitted = arguments.get("with_guests") is True
+    if (client := find_static_client(context, name)) is not None:
+        return evict_static_client(context, client)
+    node, target = _find(directory, name, may_be_gone=with_admitted)
+    named = [target] if target is not None else []
     if with_admitted:
-        evicted += admitted_below(directory.everybody(), node, directory.own)
-    affected = {member.key: member for member in evicted if member is not target}
-    removed = set(affected)
+        named += admitted_below(directory.everybody(), node, directory.own)
+    evictions = _evictions(directory, named)
     documents: list[bytes] = []
-    for member in evicted:
-        effects = effects_of_evicting(member, directory.members, directory.quarantined)
-        documents += [*_sign(context, member, effects, reason), *remove_if_admin(context, member)]
-        affected |= {each.key: each for each in (*effects.removed, *effects.staying)}
-        removed |= {each.key for each in effects.removed}
-        # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the member.
-        # Such a member needs an eviction of its own, so it is added to the list of this loop.
-        evicted += [each for each in effects.removed if each.certified.parent is None and each not in evicted]
-    return tuple(dict.fromkeys(documents)), {
+    for effects in evictions:
+        documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
+    answer = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
-        "tunnels": [wireguard_text(member.certified.wireguard) for member in evicted],
-        # This is the word of the command line and the API for the members that a node has admitted.
-        "guests": [
-            {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
-            for member in sorted(affected.values(), key=lambda member: member.record.name)
-            if member.key != node
-        ],
+        "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
+        "guests": _admitted_rows(evictions, node),
     }
+    return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
+
+
+def _evictions(directory: MemberDirectory, named: list[Member]) -> list[EvictionEffects]:
+    """The evictions to sign: one for each named member, and those that these make necessary."""
+    evictions: dict[NodeKey, EvictionEffects] = {}
+    waiting = deque(named)
+    while waiting:
+        member = waiting.popleft()
+        if member.key not in evictions:
+            effects = evictions[member.key] = effects_of_evicting(member, directory.members, directory.quarantined)
+            # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
+            # member. Such a member needs an eviction of its own.
+            waiting += [each for each in effects.removed if each.certified.parent is None]
+    return list(evictions.values())
+
+
+def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[dict[str, object]]:
+    """For the answer: the members other than `node` that the evictions concern, and whether they stay."""
+    removed = {each.key: each for effects in evictions for each in (effects.target, *effects.removed)}
+    staying = {each.key: each for effects in evictions for each in effects.staying}
+    return [
+        {"node": node_id(member.key), "name": member.record.name, "stays": member.key not in removed}
+        for member in sorted((removed | staying).values(), key=lambda member: member.record.name)
+        if member.key != node
+    ]
 
 
 def _find(directory: MemberDirectory, name: str, may_be_gone: bool) -> tuple[NodeKey, Member | None]:
@@ -86,24 +98,28 @@ def _find(directory: MemberDirectory, name: str, may_be_gone: bool) -> tuple[Nod
 
 
 def _former_countersigner(directory: MemberDirectory, id_prefix: str) -> NodeKey | None:
-    """A node that is no longer a member, but has admitted some members."""
+    """The node with this id that is no longer a member, but has admitted some members. None if there is none."""
     everybody, id_matches = directory.everybody(), ids_beginning(id_prefix)
     countersigners = {member.certified.countersigner for member in everybody.values()}
     found = [key for key in countersigners if key is not None and id_matches(key) and key not in everybody]
     return found[0] if len(found) == 1 else None
 
 
-def _sign(context: MeshContext, target: Member, effects: EvictionEffects, reason: str) -> list[bytes]:
+def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
     """The admin's certificate, and the eviction twice: for release 1, and as a `LastingEviction`."""
     admin, seed = context.authority.admin()
+    target = effects.target
     if len(effects.kept) > MAX_ADMITTED:
         message = f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}"
         raise LocalError("too-many-admitted", message, "invite these members again first")
-    mesh, wall, by, certified = context.mesh, context.wall(), admin.document, target.certified
-    kept, all_kept = key_prefixes(effects.kept), key_prefixes(effects.kept | effects.same_invite)
+    mesh, wall = context.mesh, context.wall()
+    by, certified = admin.document, target.certified
+    kept = key_prefixes(effects.kept)
+    all_kept = key_prefixes(effects.kept | effects.same_invite)
     reason = _printable(reason.encode()[:MAX_REASON].decode("utf-8", "ignore"))
     document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
-    # If too many nodes have joined with the invitation to list them all, peers only refuse new ones.
+    # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
+    # invitation stays open, and peers only refuse to admit more nodes with it.
     closed = len(all_kept) <= MAX_ADMITTED
     lasting = seal_lasting(mesh, read_as_eviction(document), by, seed, all_kept if closed else kept, closed, wall)
     signed = [by, document, lasting]
@@ -126,6 +142,7 @@ def _printable(text: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class EvictionEffects:
+    target: Member
     staying: tuple[Member, ...]
     """The members that the evicted node had admitted and that stay, in the order of their keys."""
     removed: tuple[Member, ...]
@@ -190,4 +207,4 @@ def effects_of_evicting(
     admitted = admitted_by(everybody, target.key)
     staying = tuple(member for member in admitted if member.key in kept)
     removed = tuple(member for member in admitted if member.key not in kept)
-    return EvictionEffects(staying, removed, frozenset(kept), frozenset(same_invite))
+    return EvictionEffects(target, staying, removed, frozenset(kept), frozenset(same_invite))

@@ -1,7 +1,7 @@
 """The commands `grant` and `revoke`: an admin changes the role, the rights and the tags of a member.
 
-The role and the rights are in the member's certificate. So the member gets a new one, as if that were renewed.
-Tags, by which rules name members, are a setting of the mesh.
+The role and the rights are in the member's certificate. So `renewing` offers the member a new certificate in an annex,
+and the member adopts it (`own_certificate`). Tags, by which rules name members, are a setting of the mesh.
 """
 
 from __future__ import annotations
@@ -9,23 +9,20 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import TERM, Grant, Role
 from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
-from smeg.local.context import Arguments, MeshContext
+from smeg.local.arguments import Arguments
+from smeg.local.context import MeshContext
 from smeg.local.renewing import Renewing
+from smeg.local.saving import Change
 from smeg.model import tags
 from smeg.model.ipv4 import plain, read
 
 
-def grant(context: MeshContext, renewing: Renewing, request: m.Request, now: float) -> list[Message]:
-    """The request is answered when the new certificate is on disk."""
-    saving, arguments = context.saving, request.arguments
-    saving.check_no_reply_waits()
+def grant(context: MeshContext, renewing: Renewing, arguments: Arguments) -> Change:
     admin, _ = context.authority.admin()
     member = context.directory.find_any(str(arguments.get("node", "")))
     if member.record.protocol < 2:
@@ -33,21 +30,19 @@ def grant(context: MeshContext, renewing: Renewing, request: m.Request, now: flo
         raise LocalError("old-version", f"{member.record.name} runs release 1, which cannot change this", hint)
     before = renewing.newest_grant(member)
     after = changed_grant(before, arguments)
-    if after != before:
-        # The certificate lasts for a whole term, unless that of the admin ends before.
-        until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
-        renewing.offer(member, replace(after, expires=until))
     answer = {"name": member.record.name, "node": node_id(member.key), **grant_as_json(after)}
     documents: tuple[bytes, ...] = ()
     if arguments.get("tags"):
         documents, answer["tags"] = _change_tags(context, member, arguments)
+    # The offer takes effect by itself, so it comes after everything that may refuse the command.
     if after != before:
-        saving.reply_after_annexes(m.Reply(request.ticket, answer), now)
-        return saving.save_as_admin(documents, now)
-    if not documents:
-        saving.check_written()
+        # The certificate lasts for a whole term, unless that of the admin ends before.
+        until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
+        renewing.offer(member, replace(after, expires=until))
+    elif not documents:
+        context.saving.check_written()
         answer["already"] = True
-    return saving.save_as_admin(documents, now, m.Reply(request.ticket, answer))
+    return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
 
 
 def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> tuple[tuple[bytes, ...], list[str]]:
@@ -56,7 +51,8 @@ def _change_tags(context: MeshContext, member: Member, arguments: Arguments) -> 
     before, named = tags.tags_of(member, settings), tags.checked(arguments["tags"])
     after = tags.checked(before - named if arguments.get("revoke") is True else before | named)
     value = tags.value(after, member.certified.joined_with)
-    return context.authority.set(name, value, settings.get(name)) if after != before else (), sorted(after)
+    documents = context.authority.sign_setting(name, value, settings.get(name)) if after != before else ()
+    return documents, sorted(after)
 
 
 def changed_grant(before: Grant, arguments: Arguments) -> Grant:
@@ -68,7 +64,7 @@ def changed_grant(before: Grant, arguments: Arguments) -> Grant:
         role = Role(arguments.get("role") or before.role)
     except (ValueError, TypeError) as error:
         raise LocalError("bad-argument", str(error), hint) from error
-    exit_too = arguments.get("exit") is True
+    names_exit = arguments.get("exit") is True
     if arguments.get("revoke") is True:
         # Prefixes within a revoked one are revoked, too.
         remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, named)))
@@ -76,12 +72,12 @@ def changed_grant(before: Grant, arguments: Arguments) -> Grant:
         if part is not None:
             message = f"{plain(part)} is only a part of a prefix that the node may advertise"
             raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
-        return replace(before, prefixes=remaining, exit=before.exit and not exit_too, role=role)
+        return replace(before, prefixes=remaining, exit=before.exit and not names_exit, role=role)
     added = [prefix for prefix in named if not any(map(prefix.subnet_of, before.prefixes))]
     prefixes = tuple(dict.fromkeys((*before.prefixes, *added)))
     if len(prefixes) > MAX_PREFIXES:
         raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", hint)
-    return replace(before, prefixes=prefixes, exit=before.exit or exit_too, role=role)
+    return replace(before, prefixes=prefixes, exit=before.exit or names_exit, role=role)
 
 
 def grant_as_json(grant: Grant) -> dict[str, Any]:

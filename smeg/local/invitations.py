@@ -24,9 +24,11 @@ from smeg.documents.removes import Revocation
 from smeg.documents.signing import document_hash
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
-from smeg.local.context import Arguments, MeshContext, Signed
+from smeg.local.arguments import Arguments
+from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.granting import grant_as_json
+from smeg.local.saving import Change
 from smeg.model import tags
 from smeg.schedule import Schedule
 
@@ -38,15 +40,16 @@ STARTUP_GRACE = 600.0
 """seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
 
-def invite(context: MeshContext, arguments: Arguments) -> Signed:
+def invite(context: MeshContext, arguments: Arguments) -> Change:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.contacts(MAX_CONTACTS - 1)))
     if named := tags.checked(arguments.get("tags") or ()):
-        documents += context.authority.set(tags.of_invitation(document_hash(documents[-1])), tags.value(named), None)
-    return documents, {"token": token.reveal().decode()}
+        setting = tags.of_invitation(document_hash(documents[-1]))
+        documents += context.authority.sign_setting(setting, tags.value(named), None)
+    return Change(documents=documents, answer={"token": token.reveal().decode()})
 
 
-def list_tokens(context: MeshContext, arguments: Arguments) -> Signed:
+def list_tokens(context: MeshContext, arguments: Arguments) -> Change:
     """Answer with all known tokens, the oldest first."""
     directory = context.directory
     users, all_users, invites = _current_users(directory), directory.users_by_invite(), _invites(directory)
@@ -72,10 +75,10 @@ def list_tokens(context: MeshContext, arguments: Arguments) -> Signed:
                 **grant_as_json(invitation.grant),
             }
         )
-    return (), {"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))}
+    return Change(answer={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
 
 
-def cancel_token(context: MeshContext, arguments: Arguments) -> Signed:
+def cancel_token(context: MeshContext, arguments: Arguments) -> Change:
     directory = context.directory
     key = _find(directory, str(arguments.get("token", "")))
     users = _current_users(directory).get(key, [])
@@ -83,55 +86,61 @@ def cancel_token(context: MeshContext, arguments: Arguments) -> Signed:
     credentials = (each for member in directory.everybody().values() for each in member.certified.with_ancestors())
     staying = {member.key for member in users} | {each.node for each in credentials if each.invite == key}
     answer = {"id": _token_id(key), "used_by": sorted(member.record.name for member in users)}
-    return _sign_end(context, key, staying), answer
+    return Change(documents=_sign_end(context, key, staying), answer=answer)
 
 
-class TokenExpiry:
+class TokenExpiry(Behaviour):
     """Ends the expired tokens of this admin. Other nodes know a token only after it was used."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._check_at: float | None = None
         self._no_check_before = 0.0
-        self._started: tuple[float, int] | None = None
-        """When this daemon first learned of the tokens, by the monotonic clock and by the wall clock."""
+        self._started_wall: int | None = None
+        """When this daemon first learned of the tokens, in seconds since 1970."""
+        self._grace_ends_at = 0.0
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.AuthorityChanged | m.DateChanged):
-            self._started = self._started or (now, self._context.wall())
+            if self._started_wall is None:
+                self._started_wall = self._context.wall()
+                self._grace_ends_at = now + STARTUP_GRACE
             self._check_at = max(now, self._no_check_before)
 
-    def end_expired(self, schedule: Schedule) -> list[tuple[bytes, ...]]:
-        """The documents for each token that has to be ended now."""
-        if self._started is None or not schedule.is_due(self._check_at):
-            return []
+    def act(self, schedule: Schedule) -> list[Message]:
+        if schedule.is_due(self._check_at):
+            self._no_check_before = schedule.now + EXPIRY_GRACE
+            self._check_at = self._end_expired(schedule.now) if self._context.authority.is_admin() else None
+        return []
+
+    def _end_expired(self, now: float) -> float | None:
+        """End the tokens whose time is over. Returns when to check again."""
         context, directory = self._context, self._context.directory
-        now, (started_at, started_wall) = schedule.now, self._started
-        self._check_at, self._no_check_before = None, now + EXPIRY_GRACE
-        if not context.authority.is_admin():
-            return []
         if not directory.is_any_other_up():
             # After a restore from a backup, the other members know more than this node. While none of them is up,
             # nobody can join.
-            self._check_at = now + STARTUP_GRACE
-            return []
+            return now + STARTUP_GRACE
         admin, _ = context.authority.admin()
         ended = {revocation.invite for revocation in directory.documents(Revocation)}
-        wall, expired = context.wall(), {}
-        for key, invitation in _invites(directory).items():
-            if invitation.issuer != admin.document.hash or key in ended:
-                continue
-            left = float(invitation.deadline + EXPIRY_GRACE - wall)
-            if invitation.serial < started_wall:
-                left = max(left, started_at + STARTUP_GRACE - now)
-            if left <= 0:
-                expired[key] = invitation.uses
-            elif self._check_at is None or now + left < self._check_at:
-                self._check_at = now + left
+        invites = _invites(directory)
+        end_times = {
+            key: self._end_time(invitation, now)
+            for key, invitation in invites.items()
+            if invitation.issuer == admin.document.hash and key not in ended
+        }
+        expired = [key for key, end_time in end_times.items() if end_time <= now]
         users = directory.users_by_invite() if expired else {}
-        # A token without uses left does not have to be ended: another node that used it would be quarantined.
-        unused = (key for key, uses in expired.items() if len(users.get(key, ())) < uses)
-        return [_sign_end(context, key, users.get(key, ())) for key in unused]
+        for key in expired:
+            # A token without uses left does not have to be ended: another node that used it would be quarantined.
+            if len(users.get(key, ())) < invites[key].uses:
+                context.saving.commit(Change(documents=_sign_end(context, key, users.get(key, ()))))
+        return min((end_time for end_time in end_times.values() if end_time > now), default=None)
+
+    def _end_time(self, invitation: InviteCertificate, now: float) -> float:
+        """When to end an invitation, by the monotonic clock."""
+        end_time = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
+        is_from_earlier_start = self._started_wall is not None and invitation.serial < self._started_wall
+        return max(end_time, self._grace_ends_at) if is_from_earlier_start else end_time
 
 
 def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:

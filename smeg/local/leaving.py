@@ -10,17 +10,18 @@ from dataclasses import asdict
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
+from smeg.local.arguments import Arguments
 from smeg.local.authority import Authority
-from smeg.local.context import Arguments, MeshContext, Signed
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.progress import State
-from smeg.local.saving import Purpose
+from smeg.local.saving import Change
 from smeg.schedule import Schedule
 from smeg.wire import Word, chunks
 
 COMMAND = "parting"
 LINGER_AFTER_LEAVE = 1.0
-"""Seconds in which the news of a leave can spread before the mesh is taken down."""
+"""seconds in which the news of a leave can spread before the mesh is taken down."""
 EXTRA_RECIPIENTS = 4
 """How many peers get a leave in addition to the neighbours on the rings. The neighbours may stop at the same moment and
 never pass it on."""
@@ -31,7 +32,7 @@ class Leaving:
         self._context = context
         self._over_at: float | None = None
 
-    def leave(self, request: m.Request, now: float) -> list[Message]:
+    def leave(self, arguments: Arguments) -> Change:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
         context = self._context
         context.progress.enter(State.LEAVING)
@@ -45,20 +46,20 @@ class Leaving:
 
         def failed(problem: Problem, now: float) -> list[Message]:
             context.progress.enter(State.ACTIVE)
-            return [m.Reply(request.ticket, problem=problem)]
+            return []
 
-        return context.saving.save_documents(Purpose.LEAVE, documents, now, on_saved=saved, on_failed=failed)
+        return Change(documents=documents, on_saved=saved, on_failed=failed)
 
     def is_over(self, schedule: Schedule) -> bool:
         """Whether this node has left, and the news has had time to spread."""
         return schedule.is_due(self._over_at)
 
 
-def list_losses(context: MeshContext, arguments: Arguments) -> Signed:
+def list_losses(context: MeshContext, arguments: Arguments) -> Change:
     """Answer with what the mesh would lose together with a member: its last admin, or the root key."""
     node = arguments.get("node")
-    found = _losses(context.directory, context.authority, None if node is None else str(node))
-    return (), {"losses": [asdict(problem) for problem in found]}
+    losses = _losses(context.directory, context.authority, None if node is None else str(node))
+    return Change(answer={"losses": [asdict(problem) for problem in losses]})
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
@@ -67,21 +68,22 @@ def _losses(directory: MemberDirectory, authority: Authority, text: str | None) 
     try:
         target = directory.find_other(text) if text is not None else everybody.get(directory.own)
         if text is not None:
-            authority.admin()
+            authority.admin()  # Only an admin can remove another member.
     except LocalError:
         # The command itself will report what is wrong.
         return []
     if target is None or all(key == target.key for key in everybody):
         return []
-    name, found = target.record.name, []
+    name = target.record.name
+    losses = []
     if directory.admin_nodes() == [target.key]:
         message = f"{name} is the only admin of {mesh}: nobody could invite or evict any more"
-        found.append(Problem("last-admin", message, f"make another first: `smeg-cli admin add {mesh} NODE`"))
+        losses.append(Problem("last-admin", message, f"make another first: `smeg-cli admin add {mesh} NODE`"))
     if target.key == directory.own and authority.has_root():
         message = f"the root key of {mesh} is on this node; if it is nowhere else, nobody can ever add an admin again"
-        found.append(Problem("root-key-here", message, f"save it first: `smeg-cli root export {mesh} FILE`"))
+        losses.append(Problem("root-key-here", message, f"save it first: `smeg-cli root export {mesh} FILE`"))
     elif target.key != directory.own and not authority.has_root() and directory.founder() == target.key:
         message = f"{mesh} was created on {name}; if its root key is only there, nobody can ever add an admin again"
         hint = f"save it first: run `smeg-cli root export {mesh} FILE` on {name}"
-        found.append(Problem("root-key-there", message, hint))
-    return found
+        losses.append(Problem("root-key-there", message, hint))
+    return losses

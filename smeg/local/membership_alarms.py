@@ -9,12 +9,16 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem
+from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.roster import Verdict
+from smeg.schedule import Schedule
 
-WARNING = 30 * DAY
-"""seconds before the end of a certificate from which on the user is warned."""
+WARNING_PERIOD = 30 * DAY
+"""seconds. The user is warned if the certificate ends within this time, because an admin should have renewed it."""
 ENDING = "membership-ending"
 """The code of this warning."""
+CHECK_INTERVAL = 600.0
+"""seconds between two checks of the certificate."""
 _JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
 _PROBLEMS = {
     Verdict.EXPIRED: (
@@ -41,85 +45,94 @@ _PROBLEMS = {
 }
 
 
-def problem_of(verdict: str, mesh: str) -> Problem | None:
+def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
     """The problem that a verdict on this node means for its user. None if there is nothing to do, or if the node was
     removed."""
-    texts = _PROBLEMS.get(Verdict(verdict))
+    texts = _PROBLEMS.get(verdict)
     if texts is None:
         return None
     code, message, hint = texts
     return Problem(code, message.format(mesh=mesh), hint.format(mesh=mesh))
 
 
-class MembershipAlarms:
-    """`mesh` is the id of the mesh, and `name` its name."""
+def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
+    """Times are in seconds since 1970. `outdated` are the names of members that run releases 1 and 2."""
+    end = f"{'ended' if expires <= wall else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
+    if time_limited:
+        return Problem(ENDING, f"this node's membership of {mesh} {end}", _JOIN_AGAIN.format(mesh=mesh))
+    message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
+    admins = f"start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them"
+    if not outdated:
+        return Problem(ENDING, f"{message}; members stay without, but nobody can join", admins)
+    names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
+    message += f"; members stay without, but not for older versions, which run on {names}"
+    return Problem(ENDING, message, f"upgrade smeg-node on {names}, or {admins}")
 
-    def __init__(self, mesh: str, name: str) -> None:
-        self._mesh = mesh
-        self._name = name
-        self._verdict = self._reported_verdict = Verdict.MEMBER.value
+
+class MembershipAlarms(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._mesh = context.mesh
+        self._name = context.directory.mesh_name
+        self._verdict = Verdict.MEMBER
+        """What the documents of the mesh say about this node."""
+        self._reported_verdict = Verdict.MEMBER
         self._warning: Problem | None = None
-        self.left = False
+        self._check_at: float | None = None
+        self.has_left = False
         """Whether the node has signed that it leaves, but was stopped before it had finished."""
 
-    def set_verdict(self, verdict: str) -> None:
-        """`verdict` is the value of a `Verdict`, which follows from the documents of the mesh."""
-        self._verdict = verdict
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.MembersChanged):
+            self._verdict = Verdict(message.own_verdict)
+        if isinstance(message, m.MembersChanged | m.AuthorityChanged | m.DateChanged):
+            self._check_at = now
 
     @property
     def removed(self) -> bool:
-        return self._verdict == Verdict.REMOVED.value
-
-    @property
-    def warned(self) -> bool:
-        """Whether the warning about the end of the certificate is shown."""
-        return self._warning is not None
+        return self._verdict is Verdict.REMOVED
 
     def check_member(self) -> None:
-        """Raise `LocalError` if this node is no longer a full member. Called before a node with a new token is told
-        that it is already in the mesh."""
+        """Raise `LocalError` if this node is no longer a full member, so that a new token is of no use to it yet."""
         if (problem := problem_of(self._verdict, self._name)) is not None:
             hint = f"run `smeg-cli leave-mesh {self._name}`, then join again with the new token"
             raise LocalError(problem.code, problem.message, hint)
 
     def why_removed(self) -> Problem | None:
         """Why this node was removed. None if it has left by itself."""
-        if self.left:
+        if self.has_left:
             return None
         hint = "ask an admin of the mesh for a new token if this was a mistake"
         return Problem("evicted", f"an admin evicted this node from {self._name}", hint)
 
-    def warn(self, expires: int, time_limited: bool, outdated: Collection[str], wall: int) -> list[Message]:
-        """Warn the user in time if the certificate is about to end, because an admin's daemon should have renewed it
-        long ago. Times are in seconds since 1970. `outdated` are members that run older releases."""
-        # A node that is already out gets another message.
-        ends = expires - wall < WARNING and self._verdict == Verdict.MEMBER.value
-        problem = self._expiry_warning(expires, time_limited, outdated, expires <= wall) if ends else None
-        before, self._warning = self._warning, problem
-        if problem == before:
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Warn the user if the certificate is about to end. The warning is over as soon as it is renewed."""
+        certified, wall = self._context.publishing.certified, self._context.wall()
+        # A node that is already out has another alarm.
+        if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
+            return self._set_warning(None)
+        if not schedule.is_due(self._check_at):
             return []
-        return [m.Alarm(self._mesh, problem) if problem is not None else m.AlarmOver(self._mesh, ENDING)]
+        self._check_at = schedule.now + CHECK_INTERVAL
+        directory = self._context.directory
+        time_limited = directory.is_time_limited(certified)
+        return self._set_warning(
+            expiry_warning(
+                self._name, certified.expires, wall, time_limited=time_limited, outdated=directory.outdated()
+            )
+        )
 
-    def _expiry_warning(self, expires: int, time_limited: bool, outdated: Collection[str], over: bool) -> Problem:
-        name, end = self._name, f"{'ended' if over else 'ends'} on {datetime.fromtimestamp(expires, UTC):%Y-%m-%d}"
-        if time_limited:
-            return Problem(ENDING, f"this node's membership of {name} {end}", _JOIN_AGAIN.format(mesh=name))
-        message = f"no admin of {name} has renewed the certificate of this node, which {end}"
-        admins = f"start smeg-node on an admin: `smeg-cli admin list {name}` shows them"
-        if not outdated:
-            return Problem(ENDING, f"{message}; members stay without, but nobody can join", admins)
-        names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
-        message += f"; members stay without, but not for older versions, which run on {names}"
-        return Problem(ENDING, message, f"upgrade smeg-node on {names}, or {admins}")
+    def _set_warning(self, warning: Problem | None) -> list[Message]:
+        if warning == self._warning:
+            return []
+        self._warning = warning
+        return [m.Alarm(self._mesh, warning) if warning is not None else m.AlarmOver(self._mesh, ENDING)]
 
-    def alarms(self) -> list[Message]:
+    def report_verdict(self) -> list[Message]:
         """Report each change of the verdict on this node once. Other nodes do not report it."""
-        before, self._reported_verdict = self._reported_verdict, self._verdict
-        if self._reported_verdict == before:
+        if self._verdict is self._reported_verdict:
             return []
-        over, problem = problem_of(before, self._name), problem_of(self._reported_verdict, self._name)
-        ended: list[Message] = [m.AlarmOver(self._mesh, over.code)] if over is not None else []
-        if problem is not None and self._warning is not None:
-            self._warning = None
-            ended.append(m.AlarmOver(self._mesh, ENDING))
-        return [*ended, m.Alarm(self._mesh, problem)] if problem is not None else ended
+        before, problem = problem_of(self._reported_verdict, self._name), problem_of(self._verdict, self._name)
+        self._reported_verdict = self._verdict
+        out: list[Message] = [m.AlarmOver(self._mesh, before.code)] if before is not None else []
+        return out if problem is None else [*out, m.Alarm(self._mesh, problem)]

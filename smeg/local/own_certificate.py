@@ -1,6 +1,7 @@
 """This node adopts a newer certificate as soon as an admin offers one (`renewing`).
 
-The mesh judges the new certificate like any other credential. It is saved and published with a record that names it.
+The certificate is saved and published together with a record that names it. The other members check it like any other
+credential. If it is for a new WireGuard key, `rekeying` takes over.
 """
 
 from __future__ import annotations
@@ -15,11 +16,12 @@ from smeg.documents.certificates import NodeCertificate
 from smeg.documents.keys import base64, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import Problem, RemoteError
-from smeg.local.context import MeshContext
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.own_role import OwnRole
 from smeg.local.rekeying import Rekeying
 from smeg.local.remembered import verify_admission
 from smeg.local.renewing import LABEL, offered_certificates, renewed_at
-from smeg.local.saving import SAVE_AGAIN, Purpose
+from smeg.local.saving import RETRY_AFTER, Change
 from smeg.schedule import Schedule
 
 
@@ -31,8 +33,9 @@ class _Offer:
     certified: CertifiedNode
 
 
-class OwnCertificate:
-    def __init__(self, context: MeshContext, rekeying: Rekeying) -> None:
+class OwnCertificate(Behaviour):
+    def __init__(self, context: MeshContext, role: OwnRole, rekeying: Rekeying) -> None:
+        self._role = role
         self._rekeying = rekeying
         self._directory = context.directory
         self._publishing = context.publishing
@@ -44,41 +47,35 @@ class OwnCertificate:
         if isinstance(message, m.AnnexesChanged):
             self._check_at = now
 
-    def adopt_newer(self, schedule: Schedule) -> list[Message]:
-        """Save and publish a newer certificate, if there is one."""
-        if self._saving.is_pending(Purpose.CERTIFICATE, Purpose.KEY_PLAN, Purpose.NEW_KEY):
-            return []
-        if not schedule.is_due(self._check_at):
-            return []
-        self._check_at = None
-        offer = self._newest_offer()
-        if offer is None:
-            return []
-        writer, now = self._publishing.writer, schedule.now
-        if offer.certified.wireguard != writer.certified.wireguard:
-            return self._rekeying.switch_key(offer.admission, offer.certified, now, on_failed=self._keep_old)
-        self._publishing.use_certificate(offer.certified)
-        record = writer.revise()
-        assert record is not None, "it names another credential"
-        return self._saving.save_files(
-            Purpose.CERTIFICATE,
-            replace(self._saving.stored, admission=offer.admission),
-            now,
-            publish=(*offer.admission, record.raw),
+    def act(self, schedule: Schedule) -> list[Message]:
+        if not self._saving.is_writing_files and schedule.is_due(self._check_at):
+            self._check_at = None
+            if (offer := self._newest_offer()) is not None:
+                self._saving.commit(replace(self._adopt(offer), on_failed=self._keep_old))
+        return []
+
+    def _adopt(self, offer: _Offer) -> Change:
+        if offer.certified.wireguard != self._publishing.certified.wireguard:
+            return self._rekeying.switch_key(offer.admission, offer.certified)
+        self._publishing.writer.certified = offer.certified
+        # The new certificate may allow another role.
+        self._role.update_record()
+        return Change(
+            files=replace(self._saving.stored, admission=offer.admission),
+            documents=(*offer.admission, self._publishing.sign_record()),
             on_saved=self._adopted,
-            on_failed=self._keep_old,
         )
 
     def _adopted(self, now: float) -> list[Message]:
-        stored, credential = self._saving.stored, self._publishing.writer.certified.credential
+        stored, credential = self._saving.stored, self._publishing.certified.credential
         self._rekeying.publish_request()
         return [m.Countersign(stored.id, credential), m.Admitted(stored.id, stored.admission)]
 
     def _keep_old(self, problem: Problem, now: float) -> list[Message]:
         """The newer certificate could not be saved. Continue with the old one, and try again later."""
         stored = self._saving.stored
-        self._publishing.use_certificate(verify_admission(stored.id, stored.admission, self._verifier))
-        self._check_at = now + SAVE_AGAIN
+        self._publishing.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
+        self._check_at = now + RETRY_AFTER
         return []
 
     def _newest_offer(self) -> _Offer | None:
@@ -86,7 +83,7 @@ class OwnCertificate:
         offers = list(self._offers())
         if not offers:
             return None
-        stored, current = self._saving.stored, self._publishing.writer.certified
+        stored, current = self._saving.stored, self._publishing.certified
         own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
         since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
         planned = x25519_public(stored.planned.secret) if stored.planned is not None else None

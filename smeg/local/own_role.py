@@ -1,20 +1,33 @@
-"""The role of this node in its mesh. Its user chooses it, or leaves it to the others, who test whether they can dial
-this node. The certificate may allow less.
+"""Decides whether this node is a peer or a client, and which endpoints its record names. The first row that applies
+decides:
 
-The role goes into the record, and `smeg.model.members` decides whether the mesh follows it. If the record does not show
-the reason for the role, `RoleFound` does.
+| If | The node is a | The record names |
+|---|---|---|
+| the certificate allows only a client | client | no endpoints |
+| `role` is `client` or `metered` | client | no endpoints, and that reason |
+| `role` is `peer`, or the node has static clients | peer | its endpoints |
+| other members cannot dial it (`reachability`) | client | its endpoints, for later tests, and the failed protocols |
+| otherwise | peer | its endpoints |
+
+`publishing` takes the new record to all members. They accept the role in it, with one exception
+(`smeg/model/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
+its certificate allows that.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.certificates import Role
+from smeg.documents.certificates import Grant, Role
+from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
+from smeg.documents.records import OwnRecord, Record
 from smeg.errors import RemoteError
-from smeg.local.context import MeshContext
+from smeg.local.context import Behaviour, MeshContext
 from smeg.local.dial_backs import DialBacks
-from smeg.local.reachability import Dialability, Reachability
-from smeg.local.settings import RoleSetting
+from smeg.local.reachability import Outcome, Reachability
+from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.schedule import Schedule
 from smeg.wire import Word
 
@@ -22,75 +35,139 @@ TEST = "test-ports"
 """The command with which a user asks whether other members reach this node."""
 
 
-class OwnRole:
-    def __init__(self, context: MeshContext) -> None:
-        self._mesh = context.mesh
-        self._publishing = context.publishing
+class OwnRole(Behaviour):
+    def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
+        self._context = context
+        self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
         self._dial_backs = DialBacks(context.mesh)
+        self._latest_device: m.DeviceReady | None = None
+        self._port_mapping: m.PortsOpened | None = None
+        """None until the attempt to open ports on the router is over."""
+        self._nat_address: str | None = None
+        """The address of a NAT that forwards this host's ports."""
         self._reported = m.RoleFound(context.mesh, 0, "")
-        self._can_be_tested = False
-        self._resumed = False
-        """Whether the result from before this start was taken over. It holds until a new test contradicts it."""
 
-    def begin(self, backend: str) -> None:
-        """`backend` is the kind of interface that was made."""
-        # In a dry run there is no interface that could answer.
-        self._can_be_tested = backend != "dry-run"
+    @property
+    def _device(self) -> m.DeviceReady:
+        assert self._latest_device is not None, "a node enters a mesh only when its interface is ready"
+        return self._latest_device
+
+    def wanted_grant(self, offered: Grant) -> Grant:
+        """The rights that this node asks for when it joins, out of those that an invitation offers."""
+        return replace(offered, role=Role.CLIENT) if self._settings.role.is_client else offered
+
+    def resume(self, record: Record | None) -> None:
+        """The test results in the record from before this start hold until a new test contradicts them."""
+        if record is not None:
+            hosts = (endpoint.host for endpoint in record.gossip)
+            self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
+            self._reachability.resume(Outcome.in_record(record), self._nat_address)
 
     def update(self, message: Message, now: float) -> None:
         match message:
+            case m.DeviceReady():
+                self._latest_device = message
+            case m.SelfConfigured():
+                self._settings = MeshSettings(
+                    message.name, RoleSetting(message.role), message.gossip, message.keepalive, message.provisional
+                )
+                self._reachability.endpoints_changed(now)
+            case m.PortsOpened():
+                self._port_mapping = message
+                self._reachability.endpoints_changed(now)
             case m.MembersChanged():
                 self._dial_backs.update(message)
                 self._reachability.update(message, now)
             case m.LivenessChanged() | m.LinesMeasured():
                 self._reachability.update(message, now)
-            case m.SelfConfigured() | m.PortsOpened():
-                self._reachability.moved(now)
 
-    def handle(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
+    # The decision.
+
+    def _follows_tests(self, allowed: Role) -> bool:
+        """Whether the role depends on the tests. Static clients can connect only to this node, so it stays a peer."""
+        has_static_clients = bool(self._context.saving.stored.statics)
+        return allowed is Role.PEER and self._settings.role is RoleSetting.AUTO and not has_static_clients
+
+    def record_contents(self, allowed: Role) -> OwnRecord:
+        """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
+        contents = replace(self._settings.own_record(allowed, self._device.listen_port), relays=self._device.relays)
+        if allowed is Role.CLIENT or self._settings.role.is_client:
+            return contents
+        if (forwarded := self._forwarded_endpoints()) is not None:
+            gossip, wireguard = forwarded
+            contents = replace(
+                contents,
+                gossip=(gossip, *contents.gossip)[:MAX_ENDPOINTS],
+                wireguard=tuple(dict.fromkeys((wireguard, *contents.wireguard)))[:MAX_ENDPOINTS],
+            )
+        outcome = self._reachability.outcome
+        if self._follows_tests(allowed) and outcome is not Outcome.DIALLABLE:
+            return replace(contents, client=outcome.value, keepalive=self._settings.keepalive)
+        return contents
+
+    def update_record(self) -> None:
+        """Put the current name, role and endpoints into the next record."""
+        writer = self._context.publishing.writer
+        contents, before = self.record_contents(writer.certified.role), writer.wanted
+        endpoints_are_a_guess = self._settings.provisional and self._port_mapping is None
+        if endpoints_are_a_guess and contents.gossip and before.gossip:
+            wireguard = tuple(Endpoint(endpoint.host, self._device.listen_port) for endpoint in before.wireguard)
+            contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
+        writer.set_name_and_role(contents)
+
+    def _forwarded_endpoints(self) -> tuple[Endpoint, Endpoint] | None:
+        """The endpoints for gossip and for WireGuard at which a router or a NAT forwards packets to this host."""
+        if self._port_mapping is not None and self._port_mapping.endpoints is not None:
+            return self._port_mapping.endpoints
+        address = self._nat_address
+        if address is None or not self._is_behind(address):
+            return None
+        return Endpoint(address, self._settings.gossip[0].port), Endpoint(address, self._device.listen_port)
+
+    def _is_behind(self, nat_address: str) -> bool:
+        """Whether this host has addresses of the same IP version as `nat_address`, and all of them are private."""
+        own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
+        return bool(own) and all(map(is_private, own))
+
+    # The tests.
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        # In a dry run there is no interface that could answer a test.
+        can_be_tested = self._device.backend != "dry-run"
+        self._reachability.enabled = can_be_tested and self._follows_tests(self._context.publishing.certified.role)
+        out = self._reachability.act(schedule)
+        if can_be_tested and self._settings.role is RoleSetting.AUTO:
+            self._nat_address = self._reachability.nat_address
+        if (why := self._why_peer()) != self._reported.why:
+            self._reported = m.RoleFound(self._context.mesh, self._reported.version + 1, why)
+            out.append(self._reported)
+        return out
+
+    def _why_peer(self) -> str:
+        """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
+        if self._context.publishing.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
+            return ""
+        if self._context.saving.stored.statics:
+            return "devices connect to it"
+        if self._reachability.outcome is not Outcome.DIALLABLE:
+            return ""
+        if self._reachability.last_outcome is Outcome.DIALLABLE:
+            return "others can dial it"
+        return "it is not known yet whether others can dial it"
+
+    def test_ports(self, request: m.Request, now: float) -> list[Message]:
+        """Have other members send packets to this node, and answer with what arrived."""
+        return self._reachability.test_for_user(request.ticket, now)
+
+    def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
+        """Handle a member's request for a test, the result of that test, or a member's answer to this node."""
         if isinstance(message, m.DialledBack):
             return self._dial_backs.report_result(message)
         try:
             if message.payload[:1] == Word.TRY.value:
                 return self._dial_backs.start_test(message, now)
-            self._reachability.answered(message, now)
+            self._reachability.add_answer(message, now)
         except RemoteError:
             pass
         return []
-
-    def test_ports(self, request: m.Request, now: float) -> list[Message]:
-        """Have other members send packets to this node, and answer with what arrived."""
-        return self._reachability.test(request.ticket, now)
-
-    def poll(self, schedule: Schedule) -> list[Message]:
-        return self._reachability.poll(schedule)
-
-    def decide(self) -> list[Message]:
-        """Update the role of an active node. Called before the record is written."""
-        publishing, reachability = self._publishing, self._reachability
-        may_be_peer = publishing.writer.certified.role is Role.PEER
-        if not self._resumed:
-            self._resumed, reachability.dialability = True, Dialability(publishing.settings.unreachable_by)
-            reachability.address = publishing.settings.translated
-        is_automatic = self._can_be_tested and publishing.settings.role == RoleSetting.AUTO
-        # A node with devices stays a peer. They can connect only to this node, and may be on its own network.
-        reachability.active = may_be_peer and is_automatic and not publishing.has_static_clients
-        if is_automatic:
-            publishing.set_reachability(reachability.reason if reachability.active else "", reachability.address)
-        why = self._why(may_be_peer)
-        if why == self._reported.why:
-            return []
-        self._reported = m.RoleFound(self._mesh, self._reported.version + 1, why)
-        return [self._reported]
-
-    def _why(self, may_be_peer: bool) -> str:
-        """The reason for the role, if the record does not show it."""
-        is_automatic = self._publishing.settings.role == RoleSetting.AUTO
-        if not may_be_peer or not is_automatic or self._publishing.writer.role is Role.CLIENT:
-            return ""
-        if self._publishing.has_static_clients:
-            return "devices connect to it"
-        if self._reachability.last_outcome == "":
-            return "others can dial it"
-        return "it is not known yet whether others can dial it"

@@ -6,7 +6,7 @@ Other members need this only if no admin's daemon is up for a year (`smeg.member
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from smeg import messages as m
 from smeg.core import Message
@@ -19,26 +19,25 @@ from smeg.documents.presence_reports import (
     PresenceReport,
     read_presence_report,
 )
-from smeg.documents.records import Record
-from smeg.local.directory import MemberDirectory
-from smeg.local.record import OwnRecordWriter
+from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
 
 LONG_ABSENCE = 3 * MONTH
-"""days. A node that was off for longer than this has not been there all the time."""
+"""days. If this node was off for longer, its uninterrupted presence begins again."""
 STARTUP_GRACE = 10.0
 """seconds after a start in which a node may not know yet which members are off. Each new report is checked once more
 after the same time."""
 
 
-class PresenceReporter:
-    """`wall` gives seconds since 1970. All days are counted from 1970."""
+class PresenceReporter(Behaviour):
+    """All days are counted from 1970."""
 
-    def __init__(self, directory: MemberDirectory, wall: Callable[[], int]) -> None:
-        self._own = directory.own
-        self._directory = directory
-        self._wall = wall
+    def __init__(self, context: MeshContext) -> None:
+        self._own = context.directory.own
+        self._directory = context.directory
+        self._publishing = context.publishing
+        self._wall = context.wall
         self._up_since = 0
         self._admission_day = 0
         """The day of this node's first certificate. A clock that shows an earlier day is wrong."""
@@ -55,10 +54,13 @@ class PresenceReporter:
         if isinstance(message, m.DateChanged):
             self._check_at = max(now, self._no_check_before)
 
-    def begin(self, writer: OwnRecordWriter, before: Record | None, now: float) -> None:
-        """Set the report for the first record after a start. `before` is the last record from an earlier start."""
+    def begin(self, now: float) -> None:
+        """Set the report for the first record after a start."""
         self._check_at = self._no_check_before = now + STARTUP_GRACE
-        today, self._admission_day = self._wall() // DAY, writer.certified.serial // DAY
+        writer = self._publishing.writer
+        self._admission_day = writer.certified.serial // DAY
+        today = self._wall() // DAY
+        before = writer.record
         report = read_presence_report(before.presence_report) if before is not None else None
         if report is None:
             # A node that ran an older version was there, although its record does not say so.
@@ -69,17 +71,22 @@ class PresenceReporter:
             self._up_since = report.since if today <= report.day + LONG_ABSENCE else today
         writer.set_presence_report(report.packed())
 
-    def poll(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
-        """Set a new report, if it is time for one."""
-        if not schedule.is_due(self._check_at):
-            return
-        self._check_at = None
+    def act(self, schedule: Schedule) -> list[Message]:
+        if schedule.is_due(self._check_at):
+            self._check_at = None
+            self._renew_if_old(schedule.now)
+        return []
+
+    def _renew_if_old(self, now: float) -> None:
+        writer = self._publishing.writer
         last, today = read_presence_report(writer.wanted.presence_report), self._today()
         if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
             return
-        self._needs_recheck = not self._needs_recheck
         if self._needs_recheck:
-            self._check_at = schedule.now + STARTUP_GRACE
+            self._needs_recheck = False
+        else:
+            self._needs_recheck = True
+            self._check_at = now + STARTUP_GRACE
             self._previously_seen = last.seen if last is not None else {}
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
             self._up_since = today
@@ -98,19 +105,20 @@ class PresenceReporter:
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
-        """When this node saw the members that come next after it, as `PresenceReport.seen` needs it."""
+        """`PresenceReport.seen`: the day on which each of the next members in the order of keys was last seen."""
         members = self._directory.members.ranks.keys
         own = bisect_left(members, self._own)
-        found: dict[bytes, int] = {}
-        up = 0
+        seen_days: dict[bytes, int] = {}
+        up_count = 0
         for key in (*members[own:], *members[:own]):
             day = self._last_seen(key, today) if key != self._own else None
             if day is not None:
-                found[key[:KEY_PREFIX_BYTES]] = day
-                up += day == today
-            if up == MAX_NAMED_UP or len(found) == MAX_NAMED:
-                return found
-        return {**found, self._own[:KEY_PREFIX_BYTES]: today}
+                seen_days[key[:KEY_PREFIX_BYTES]] = day
+            if day == today:
+                up_count += 1
+            if up_count == MAX_NAMED_UP or len(seen_days) == MAX_NAMED:
+                return seen_days
+        return {**seen_days, self._own[:KEY_PREFIX_BYTES]: today}
 
     def _last_seen(self, node: NodeKey, today: int) -> int | None:
         """The last day on which a member was there, as far as is known."""

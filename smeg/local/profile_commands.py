@@ -1,48 +1,48 @@
-"""The commands by which a user changes this node's profile: its alias, its description and its services."""
+"""The commands by which a user changes this node's profile: its alias, its description and its services.
+
+The profile is a field of this node's record. So a command signs a new record, and `saving` writes and publishes it.
+Every member then has the profile in its `MembersChanged`, from which `smeg/names/index.py` makes the DNS names.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from smeg import messages as m
 from smeg.core import Message
 from smeg.dns_labels import spelt
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.errors import LocalError, Problem
-from smeg.local.context import Arguments, MeshContext
+from smeg.local.arguments import Arguments
+from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Purpose
+from smeg.local.saving import Change
 from smeg.notation import ordinary
 
 COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
 
 
-def change_profile(context: MeshContext, request: m.Request, now: float) -> list[Message]:
-    """Carry out one of `COMMANDS`, and publish the new profile at once."""
-    directory, publishing, saving = context.directory, context.publishing, context.saving
-    if saving.is_pending(Purpose.PROFILE):
-        raise LocalError("busy", "another change to this node is still being saved", "try again in a moment")
-    before = saving.stored.profile
-    profile = revised(before, request.command, request.arguments)
-    reply = m.Reply(request.ticket, profile.json())
-    if profile == before:
-        return [reply]
-    if profile.alias and profile.alias != before.alias:
-        _check_alias_is_free(directory, profile.alias)
+def change_profile(context: MeshContext, command: str, arguments: Arguments) -> Change:
+    """Carry out one of `COMMANDS`."""
+    publishing, stored = context.publishing, context.saving.stored
+    profile = revised(stored.profile, command, arguments)
+    if profile == stored.profile:
+        return Change(answer=profile.json())
+    if profile.alias and profile.alias != stored.profile.alias:
+        _check_alias_is_free(context.directory, profile.alias)
 
     def failed(problem: Problem, now: float) -> list[Message]:
-        publishing.writer.revert_profile(before)
+        publishing.writer.revert_profile(stored.profile)
         return []
 
-    record = publishing.write_profile(profile, now)
-    changed = replace(saving.stored, profile=profile)
-    return saving.save_files(Purpose.PROFILE, changed, now, publish=(record.raw,), reply=reply, on_failed=failed)
+    publishing.writer.set_profile(profile)
+    files = replace(stored, profile=profile)
+    return Change(files=files, documents=(publishing.sign_record(),), answer=profile.json(), on_failed=failed)
 
 
 def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
     """Raise `LocalError` if another member has this alias, or has it as its name: an alias takes precedence."""
-    own_name = next((member.record.name for member in directory.members.values() if member.key == directory.own), None)
+    own = directory.members.get(directory.own)
     for member in directory.members.values():
         name = member.record.name
         if member.key == directory.own or alias not in (member.record.profile.alias, name):
@@ -51,7 +51,7 @@ def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
         node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)
         message = f"{alias} is the {kind} of {name}, {node}{', which is dead' if dead else ''}"
         hint = "choose another alias"
-        if dead or name == own_name:
+        if dead or (own is not None and name == own.record.name):
             # After a reinstallation a host is a new node. Only an admin can confirm that the old one is gone.
             evict = f"smeg-cli evict {directory.mesh_name} {node}"
             hint = f"if {node} is this host before a reinstallation, run `{evict}` on the node with the admin key"
@@ -80,8 +80,10 @@ def _without(profile: NodeProfile, name: str, protocol: object) -> NodeProfile:
     gone = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
     kept = tuple(service for service in profile.services if service.name_and_protocol not in gone)
     if kept == profile.services:
-        known = ", ".join("/".join(service.name_and_protocol) for service in profile.services) or "none"
+        announced = ", ".join("/".join(service.name_and_protocol) for service in profile.services) or "none"
         raise LocalError(
-            "unknown-service", f"this node does not announce a service {name[:40]!r}", f"this node announces {known}"
+            "unknown-service",
+            f"this node does not announce a service {name[:40]!r}",
+            f"this node announces {announced}",
         )
     return replace(profile, services=kept)

@@ -1,14 +1,14 @@
-"""The states of this node in one mesh, and which may follow which."""
+"""The states of this node in one mesh, and the transitions between them."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum
 
-from smeg.schedule import Schedule
-
 
 class State(Enum):
+    """The values are for error messages."""
+
     WAITING = "waiting for the device"
     JOINING = "joining"
     SAVING = "saving"
@@ -33,8 +33,6 @@ NEXT: Mapping[State, frozenset[State]] = {
 class Progress:
     def __init__(self) -> None:
         self.state = State.WAITING
-        self.settled_at: float | None = None
-        """When `SETTLING` ends, at the latest."""
 
     @property
     def is_member(self) -> bool:
@@ -49,7 +47,3 @@ class Progress:
     def enter(self, state: State) -> None:
         assert state in NEXT[self.state], f"from {self.state} to {state}"
         self.state = state
-
-    def has_settled(self, schedule: Schedule) -> bool:
-        """Whether `SETTLING` has lasted long enough."""
-        return self.state is State.SETTLING and schedule.is_due(self.settled_at)

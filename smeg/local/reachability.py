@@ -1,348 +1,344 @@
-"""Finds out whether others can dial this node, if its configuration leaves the role to them: it asks a few peers to
-try.
+"""Finds out whether other members can dial this node. `own_role` makes a peer or a client of the result.
 
-Each peer connects to the gossip port and tries a handshake with the WireGuard interface (`dial_backs`). For this the
-interface accepts a key during the test. Peers dial only ports that this node publishes.
+In each round, up to three peers are asked to dial back: each tester connects to the gossip port, and tries a handshake
+with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.
 
-One answer proves little, because the member that was asked may have trouble of its own. And each change of a role moves
-tunnels. So two rounds of tests have to agree before anything changes, and each further change has to wait longer, up to
-an hour.
+One round proves little, because a tester may have trouble of its own. And each change of a role moves tunnels. So two
+rounds have to agree before the accepted outcome changes, and each further change has to wait longer, up to an hour
+(`Hysteresis`).
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
-from itertools import compress
+from enum import Enum
+from math import inf
 from random import Random
 
 from smeg import messages as m
 from smeg.backoff import Backoff
 from smeg.core import Message
-from smeg.documents.keys import Entropy, NodeKey, new_secret, x25519_public
-from smeg.local.dial_backs import RESULT_BYTES
-from smeg.local.discovery import seen_address
+from smeg.documents.keys import Entropy, NodeKey
+from smeg.documents.records import Record
+from smeg.local.dial_backs import DIALS_BACK_SINCE, Round
 from smeg.model.members import Members
 from smeg.model.round_trip import UNKNOWN
 from smeg.public_addresses import is_public
 from smeg.schedule import Schedule
-from smeg.wire import Word, expect, pack, unpack
 
-PEERS_PER_ROUND = 3
-ROUND_TIMEOUT = 5.0
-"""seconds to wait for the answers, or more if this node's line is slow."""
-ROUND_TRIPS = 6
-"""round trips until a peer can answer that it has reached this node: five for its handshake, one for the question."""
+TESTERS_PER_ROUND = 3
 FIRST_ROUND_AFTER = 0.5
-"""seconds until the first round after there is a peer that can be asked."""
-AFTER_MOVE = 2.0
-"""seconds until the first round after this host has moved. The others have to learn the new addresses first."""
+"""seconds from the moment when there is a peer to ask until the first round."""
+NEW_ENDPOINTS_KNOWN_AFTER = 2.0
+"""seconds until the testers know this node's new endpoints."""
 STAND_IN_AFTER = 60.0
-"""seconds without a living peer after which a node that cannot be dialled acts as a peer all the same, because somebody
-has to let others in. Neighbours find each other without that (`paths/direct_paths.py`)."""
-ASKERS_PER_NEWCOMER = 8
-"""How many nodes ask a newcomer at once, on average, if they could not ask anybody outside their network before."""
-ASKABLE_SINCE = 2
-"""The version of gossip from which on a member can be asked."""
+"""seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
+ASKERS_PER_NEW_PEER = 8
+"""How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
 
 ROUNDS_TO_CHANGE = 2
-"""rounds with the same result that are needed for a change. With `CONFIRM_AFTER`, it decides how soon a role
-changes."""
 CONFIRM_AFTER = 1.0
-"""seconds from a round that contradicts the current result to the next round."""
-RETRIES, RETRY_AFTER = 4, 5.0
-"""How often an inconclusive round is repeated while a change is likely, and after how many seconds."""
+"""seconds from a round that contradicts the accepted outcome to the next round."""
+RETRIES = 4
+"""How often an inconclusive round is repeated while a change is likely."""
+RETRY_AFTER = 5.0
 FIRST_INTERVAL = 30.0
-"""seconds between two rounds after a start or a move."""
-LONGEST_INTERVAL = 900.0
-"""The longest time between two rounds while nothing changes, in seconds."""
+"""seconds between two rounds after a start, or after the endpoints have changed."""
 INTERVAL_GROWTH = 4
-"""The factor by which this time grows after each round, up to `LONGEST_INTERVAL`."""
-HOLD, LONGEST_HOLD = 30.0, 3600.0
-"""seconds from one change until the next is allowed. The time doubles with each change, up to the longest."""
+"""The factor by which the interval grows after each round that changes nothing."""
+LONGEST_INTERVAL = 900.0
+FIRST_HOLD = 30.0
+"""seconds from one change until the next is allowed. The time doubles with each change."""
+LONGEST_HOLD = 3600.0
 HOLD_RESET_AFTER = 4 * LONGEST_HOLD
-"""seconds without a change after which the next one counts as the first."""
+"""seconds without a change after which the next change counts as the first."""
 
 
-def missing_protocols(found: m.DialBackResult) -> str:
-    """The protocols by which this node was not reached, such as `tcp+udp`. Empty if it was reached by both."""
-    return "+".join(compress(("tcp", "udp"), (not found.tcp, not found.udp)))
+class Outcome(Enum):
+    """Whether this node can be dialled. The value is the reason that its record gives for being a client."""
+
+    DIALLABLE = ""
+    NO_TCP = "tcp"
+    NO_UDP = "udp"
+    NEITHER = "tcp+udp"
+
+    @staticmethod
+    def of_result(result: m.DialBackResult) -> Outcome:
+        if result.tcp:
+            return Outcome.DIALLABLE if result.udp else Outcome.NO_UDP
+        return Outcome.NO_TCP if result.udp else Outcome.NEITHER
+
+    @staticmethod
+    def in_record(record: Record) -> Outcome:
+        return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
 
 
-def outcome(answers: Iterable[m.DialBackResult]) -> str | None:
-    """The protocols by which this node cannot be dialled. Empty if it can be dialled, None if the answers are
-    inconclusive.
+def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
+    """None if there is no majority.
 
-    A member on the same network can reach this node where nobody else can. So its answer counts only if there are no
+    A tester on the same network can reach this node where nobody else can. So its result counts only if there are no
     others.
     """
-    known = list(answers)
-    known = [answer for answer in known if answer.outside] or known
-    failures = [by for by in map(missing_protocols, known) if by]
-    if 2 * len(failures) == len(known):
+    counted = [result for result in results if result.outside] or results
+    failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
+    if 2 * len(failures) == len(counted):
         return None
-    return max(sorted(failures), key=failures.count) if 2 * len(failures) > len(known) else ""
+    if 2 * len(failures) < len(counted):
+        return Outcome.DIALLABLE
+    ((commonest, _),) = Counter(failures).most_common(1)
+    return commonest
 
 
-class Dialability:
-    """The accepted result of the rounds, with hysteresis. `reason` has the protocols by which this node cannot be
-    dialled, and is empty if it can."""
+class Hysteresis:
+    """Decides when the rounds change the `accepted` outcome, and when the next round begins."""
 
-    def __init__(self, reason: str = "") -> None:
-        self.reason = reason
+    def __init__(self) -> None:
+        self.accepted = Outcome.DIALLABLE
         self._contradictions = 0
-        """Rounds that contradict `reason`, without one between them that confirms it."""
+        """Consecutive rounds that would change the role."""
         self._retries_left = 0
-        self._changed_at = float("-inf")
-        self._backoff = Backoff(None, HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
-        self._hold = 0.0
-        """seconds for which the last change stands."""
+        self._held_until = -inf
+        self._hold_backoff = Backoff(None, FIRST_HOLD, LONGEST_HOLD, HOLD_RESET_AFTER)
         self._interval = FIRST_INTERVAL
-        """seconds until the next round if nothing changes."""
 
-    def moved(self) -> None:
-        """This host has moved, so the earlier result says little. The next change does not have to wait."""
-        self._changed_at -= self._hold
-        self._interval, self._contradictions, self._retries_left = FIRST_INTERVAL, 0, RETRIES
+    def endpoints_changed(self) -> None:
+        """The accepted outcome may be outdated, so the next change does not have to wait."""
+        self._held_until = -inf
+        self._interval = FIRST_INTERVAL
+        self._contradictions = 0
+        self._retries_left = RETRIES
 
-    def judge(self, unreachable_by: str | None, now: float) -> float:
-        """Count the `outcome` of a round. Returns the seconds until the next one."""
-        if unreachable_by is None and self._retries_left:
+    def count_round(self, outcome: Outcome | None, now: float) -> float:
+        """`outcome` is None if the round was inconclusive. Returns the seconds until the next round."""
+        if outcome is None and self._retries_left:
             self._retries_left -= 1
             return RETRY_AFTER
-        if unreachable_by is None or bool(unreachable_by) == bool(self.reason):
+        if outcome is None or (outcome is Outcome.DIALLABLE) == (self.accepted is Outcome.DIALLABLE):
             self._contradictions = self._retries_left = 0
-            interval, self._interval = self._interval, min(INTERVAL_GROWTH * self._interval, LONGEST_INTERVAL)
+            interval = self._interval
+            self._interval = min(INTERVAL_GROWTH * interval, LONGEST_INTERVAL)
             return interval
-        self._contradictions, self._retries_left = self._contradictions + 1, RETRIES
-        held_until = self._changed_at + self._hold
-        if self._contradictions < ROUNDS_TO_CHANGE or now < held_until:
-            return max(CONFIRM_AFTER, held_until - now)
-        self._hold = self._interval = self._backoff.failed(now)
-        self.reason, self._changed_at = unreachable_by, now
+        self._contradictions += 1
+        self._retries_left = RETRIES
+        if self._contradictions < ROUNDS_TO_CHANGE or now < self._held_until:
+            return max(CONFIRM_AFTER, self._held_until - now)
+        self.accepted = outcome
         self._contradictions = self._retries_left = 0
-        return self._hold
+        self._interval = self._hold_backoff.failed(now)
+        self._held_until = now + self._interval
+        return self._interval
+
+
+class Testers:
+    """The members that can dial the node `own` back, and the choice among them."""
+
+    def __init__(self, own: NodeKey, random: Random) -> None:
+        self._own = own
+        self._random = random
+        self.members = Members()
+        self.pruned: frozenset[NodeKey] = frozenset()
+        self.outside: Collection[NodeKey] = ()
+        """The testers of the last round that are outside this node's network."""
+        self._seen_peers: frozenset[NodeKey] = frozenset()
+        self._new_peers: frozenset[NodeKey] = frozenset()
+
+    def is_living_peer(self, key: NodeKey) -> bool:
+        return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)
+
+    def has_peer(self) -> bool:
+        return next(self._able(self.members.rings.peers), None) is not None
+
+    def should_ask_new_peers(self) -> bool:
+        """Whether there are new peers since the last call. In a large mesh, only a few nodes ask them immediately."""
+        peers = frozenset(self._able(self.members.rings.peers))
+        new = peers - self._seen_peers
+        self._seen_peers = peers
+        if not new or self._random.random() * len(peers) >= ASKERS_PER_NEW_PEER:
+            return False
+        self._new_peers = new
+        return True
+
+    def choose_peers(self) -> list[NodeKey]:
+        """Up to two peers that were outside this node's network in the last round, then new peers, then any."""
+        peers = list(self._able(self.members.rings.peers))
+        chosen = [key for key in peers if key in self.outside][: TESTERS_PER_ROUND - 1]
+        chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
+        chosen += self._sample(peers, chosen)
+        self._new_peers = frozenset()
+        return chosen
+
+    def choose_clients(self) -> list[NodeKey]:
+        return self._sample(self._able(self.members.rings.clients), ())
+
+    def names_of_outdated_peers(self) -> list[str]:
+        records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
+        return sorted(record.name for record in records if record.protocol < DIALS_BACK_SINCE)
+
+    def _sample(self, candidates: Iterable[NodeKey], chosen: Collection[NodeKey]) -> list[NodeKey]:
+        """Random candidates to fill up a round that has the testers `chosen` already."""
+        others = [key for key in candidates if key not in chosen]
+        return self._random.sample(others, min(len(others), TESTERS_PER_ROUND - len(chosen)))
+
+    def _able(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
+        for key in keys:
+            if key != self._own and key not in self.pruned and self.members[key].record.protocol >= DIALS_BACK_SINCE:
+                yield key
+
+
+class StandIn:
+    """Lets a client act as a peer while all peers are dead."""
+
+    def __init__(self, testers: Testers) -> None:
+        self._testers = testers
+        self._alone_since: float | None = None
+        self._dead_peers: frozenset[NodeKey] | None = None
+        """The peers for which this node stands in. None while it does not."""
+
+    @property
+    def active(self) -> bool:
+        return self._dead_peers is not None
+
+    def update(self, now: float) -> None:
+        if self._testers.has_peer():
+            self._alone_since = None
+        elif self._alone_since is None:
+            self._alone_since = now
+        # A new peer does not end this, because it may be another client that stands in.
+        if self._dead_peers is not None and any(map(self._testers.is_living_peer, self._dead_peers)):
+            self.end()
+
+    def begin_if_due(self, schedule: Schedule) -> None:
+        if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + STAND_IN_AFTER):
+            self._dead_peers = frozenset(self._testers.members.rings.peers)
+
+    def end(self) -> None:
+        self._dead_peers = None
 
 
 class Reachability:
-    """Tests the node `own`. It does so regularly while `active` is set."""
+    """Runs the rounds for the node `own`: regularly while `enabled` is set, and whenever a user asks."""
 
     def __init__(self, mesh: str, own: NodeKey, random: Random, entropy: Entropy) -> None:
-        self._mesh = mesh
-        self._own = own
         self._random = random
         self._entropy = entropy
-        self._members = Members()
-        self._pruned: frozenset[NodeKey] = frozenset()
-        self.dialability = Dialability()
-        self.active = False
-        self._round = 0
-        self._unanswered: set[NodeKey] = set()
-        """The members that have not answered yet."""
-        self._answers: dict[NodeKey, m.DialBackResult] = {}
-        self._round_trip = UNKNOWN
-        """The round-trip time on the fastest line of this node, if all are slow."""
-        self._round_began_at = 0.0
-        self._round_ends_at: float | None = None
-        """When the round is over; None between two rounds."""
+        self._testers = Testers(own, random)
+        self._hysteresis = Hysteresis()
+        self._stand_in = StandIn(self._testers)
+        self._mesh = mesh
+        self._round: Round | None = None
+        self._round_number = 0
         self._next_round_at: float | None = None
-        self._addresses_known_at = float("-inf")
-        """When the others know the new addresses of this host."""
-        self._alone_since: float | None = None
-        self._standing_in_for: frozenset[NodeKey] | None = None
-        """The peers that were gone when this node began to stand in for them. It stops when one of them is
-        back."""
-        self._living_peers: frozenset[NodeKey] = frozenset()
-        self._new_peers: frozenset[NodeKey] = frozenset()
-        """The new ones among the living peers, which are asked first."""
-        self._answered_from_outside = False
-        """Whether a member outside this node's own network has answered since this host moved."""
-        self.last_outcome: str | None = None
-        """The result of the last round that had one."""
-        self.address = ""
-        """The address at which others have reached this node, if the host does not have it itself: a NAT forwards its
-        ports."""
-        self._ping_answered: dict[NodeKey, bool] = {}
-        """For each member that was asked: whether this node has answered its ping through the mesh."""
-        self._decides_role = True
-        """Whether the role of this node depends on this round."""
-        self._tickets: list[int] = []
-        """The requests of users that wait for the end of this round."""
+        """None while there is no peer to ask."""
+        self._no_round_before = -inf
+        self._round_trip = UNKNOWN
+        self._had_outside_tester = False
+        """Whether a tester outside this node's network has answered since the endpoints last changed."""
+        self.enabled = False
+        self.last_outcome: Outcome | None = None
+        """The outcome of the last conclusive round."""
+        self.nat_address: str | None = None
+        """The address at which testers have reached this node although the host does not have it."""
 
     @property
-    def reason(self) -> str:
-        """The protocols by which this node cannot be dialled, for its record. Empty while it acts as a peer all the
-        same."""
-        return self.dialability.reason if self._standing_in_for is None else ""
+    def outcome(self) -> Outcome:
+        """The outcome that decides the role."""
+        return Outcome.DIALLABLE if self._stand_in.active else self._hysteresis.accepted
+
+    def resume(self, outcome: Outcome, nat_address: str | None) -> None:
+        self._hysteresis.accepted = outcome
+        self.nat_address = nat_address
 
     def update(self, message: m.MembersChanged | m.LivenessChanged | m.LinesMeasured, now: float) -> None:
         match message:
             case m.LinesMeasured():
                 self._round_trip = message.least
             case m.MembersChanged():
-                self._members = message.members
+                self._testers.members = message.members
             case m.LivenessChanged():
-                self._pruned = message.pruned
-        has_peer = next(self._askable_peers(), None) is not None
-        if has_peer and self._next_round_at is None:
-            self._next_round_at = max(now + FIRST_ROUND_AFTER, self._addresses_known_at)
-        if has_peer:
-            self._alone_since = None
-        elif self._alone_since is None:
-            self._alone_since = now
-        if self._standing_in_for is not None and any(self._is_living_peer(key) for key in self._standing_in_for):
-            self._standing_in_for = None
-        if self.active and not self._answered_from_outside:
-            self._test_soon_with_new_peers(frozenset(self._askable_peers()), now)
+                self._testers.pruned = message.pruned
+        self._stand_in.update(now)
+        soon = max(now + FIRST_ROUND_AFTER, self._no_round_before)
+        if self._next_round_at is None and self._testers.has_peer():
+            self._next_round_at = soon
+        # A new peer may be the first one outside this node's network.
+        looks_for_tester = self.enabled and not self._had_outside_tester
+        if looks_for_tester and self._testers.should_ask_new_peers() and self._next_round_at is not None:
+            self._next_round_at = min(self._next_round_at, soon)
 
-    def _test_soon_with_new_peers(self, living: frozenset[NodeKey], now: float) -> None:
-        """Test again soon if there are new peers: one of them may be the first outside this node's network."""
-        new, self._living_peers = living - self._living_peers, living
-        if new and self._next_round_at is not None and self._random.random() * len(living) < ASKERS_PER_NEWCOMER:
-            self._new_peers, self._next_round_at = (
-                new,
-                min(self._next_round_at, max(now + FIRST_ROUND_AFTER, self._addresses_known_at)),
-            )
-
-    def moved(self, now: float) -> None:
-        """This host has new addresses, or its user leaves its role to the others from now on."""
-        self.dialability.moved()
-        self._answered_from_outside = False
-        if self.active:
-            # The running test is about the old addresses.
-            self._round_ends_at, self._unanswered = None, set()
-        self._addresses_known_at = now + AFTER_MOVE
+    def endpoints_changed(self, now: float) -> None:
+        """This host has new addresses or forwarded ports, or its configuration was reloaded."""
+        self._hysteresis.endpoints_changed()
+        self._had_outside_tester = False
+        self._no_round_before = now + NEW_ENDPOINTS_KNOWN_AFTER
         if self._next_round_at is not None:
-            self._next_round_at = self._addresses_known_at
+            self._next_round_at = self._no_round_before
+        if self._round is not None:
+            # The running round tests the old endpoints. It goes on only for users who wait for it.
+            self._round.decides_role = False
+            if not self._round.tickets:
+                self._round.ends_at = now
 
-    def poll(self, schedule: Schedule) -> list[Message]:
-        now = schedule.now
-        if self._round_ends_at is not None:
-            # A running test is always ended, because until then the interface accepts the keys of the test.
-            return self._end_round(now) if schedule.is_due(self._round_ends_at) else []
-        if not self.active:
+    def act(self, schedule: Schedule) -> list[Message]:
+        if self._round is not None:
+            return self._end_round(self._round, schedule.now) if schedule.is_due(self._round.ends_at) else []
+        if not self.enabled:
             return []
-        if self._alone_since is not None and self.reason and schedule.is_due(self._alone_since + STAND_IN_AFTER):
-            self._standing_in_for = frozenset(self._members.rings.peers) - {self._own}
-        return self._begin_round(now) if schedule.is_due(self._next_round_at) else []
-
-    def test(self, ticket: int, now: float) -> list[Message]:
-        """Test at once for a user. If a round is running, its result is used. If there is no peer, clients are
-        asked."""
-        self._tickets.append(ticket)
-        if self._round_ends_at is not None:
+        if self._hysteresis.accepted is not Outcome.DIALLABLE:
+            self._stand_in.begin_if_due(schedule)
+        if not schedule.is_due(self._next_round_at):
             return []
-        clients = list(self._askable(self._members.rings.clients))
-        if clients and next(self._askable_peers(), None) is None:
-            return self._ask(self._random.sample(clients, min(len(clients), PEERS_PER_ROUND)), now, decides_role=False)
-        return self._begin_round(now) or self._reply(())
-
-    def answered(self, message: m.Received, now: float) -> None:
-        """Take in the answer of a member that was asked. Raises `RemoteError`."""
-        _, items = unpack(message.payload)
-        number, found, *ping_answered = expect(items, 8, None, *[1] * (len(items) == 3))
-        if message.sender in self._unanswered and int.from_bytes(number, "big") == self._round:
-            self._unanswered.discard(message.sender)
-            if not self._unanswered:
-                self._round_ends_at = now
-            if ping_answered:
-                self._ping_answered[message.sender] = ping_answered[0] != b"\0"
-            # Release 2 gives up after 2 s. On a slow line, no handshake can be complete by then.
-            gave_up = now - self._round_began_at < ROUND_TRIPS * message.line.smoothed
-            if len(found) >= RESULT_BYTES and (found[0] or not gave_up):
-                address = seen_address(found[RESULT_BYTES:])
-                tcp, udp, outside = (octet != 0 for octet in found[:RESULT_BYTES])
-                self._answers[message.sender] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
-
-    def _is_living_peer(self, key: NodeKey) -> bool:
-        return key != self._own and key not in self._pruned and self._members.rings.is_peer(key)
-
-    def _askable_peers(self) -> Iterator[NodeKey]:
-        """The living peers other than this node that can be asked."""
-        return self._askable(self._members.rings.peers)
-
-    def _askable(self, members: Iterable[NodeKey]) -> Iterator[NodeKey]:
-        table = self._members.table
-        return (
-            key
-            for key in members
-            if key != self._own and key not in self._pruned and table[key].record.protocol >= ASKABLE_SINCE
-        )
-
-    def _begin_round(self, now: float) -> list[Message]:
-        peers = list(self._askable_peers())
-        if not peers:
+        if not self._testers.has_peer():
             self._next_round_at = None
             return []
-        # Members that have tested from outside this node's network before are preferred.
-        chosen = [key for key in peers if key in self._answers and self._answers[key].outside][: PEERS_PER_ROUND - 1]
-        for group in (self._new_peers, peers):
-            others = [key for key in peers if key in group and key not in chosen]
-            chosen = [*chosen, *self._random.sample(others, min(len(others), PEERS_PER_ROUND - len(chosen)))]
-        return self._ask(chosen, now)
+        self._round = self._new_round(self._testers.choose_peers(), schedule.now)
+        return self._round.requests(self._entropy)
 
-    def _ask(self, chosen: Collection[NodeKey], now: float, decides_role: bool = True) -> list[Message]:
-        """`decides_role`: whether the role of this node depends on the answers."""
-        self._decides_role = decides_role
-        self._round += 1
-        self._unanswered, self._answers, self._ping_answered = set(chosen), {}, {}
-        self._round_began_at, self._round_ends_at = (
-            now,
-            now + max(ROUND_TIMEOUT, self._round_trip.time_for(ROUND_TRIPS + 2)),
-        )
-        secrets = {key: new_secret(self._entropy) for key in chosen}
-        number = self._round.to_bytes(8, "big")
-        return [
-            m.DialBacksExpected(self._mesh, self._round, tuple(map(x25519_public, secrets.values()))),
-            *(
-                m.SendMember(self._mesh, m.Channel.DIAL_BACK, key, pack(Word.TRY, [number, secret.reveal()]))
-                for key, secret in secrets.items()
-            ),
-        ]
+    def test_for_user(self, ticket: int, now: float) -> list[Message]:
+        """Answer a user with the results of the running round, or of a new one. Without peers, clients are asked."""
+        if self._round is not None:
+            self._round.tickets.append(ticket)
+            return []
+        peers = self._testers.choose_peers()
+        self._round = self._new_round(peers or self._testers.choose_clients(), now)
+        self._round.decides_role = bool(peers)
+        self._round.tickets.append(ticket)
+        return self._round.requests(self._entropy)
 
-    def _end_round(self, now: float) -> list[Message]:
-        if self._decides_role:
-            self._evaluate_round(now)
-        replies = self._reply(self._answers | self._ping_answered)
-        self._round_ends_at, self._unanswered, self._new_peers = None, set(), frozenset()
-        return [m.DialBacksExpected(self._mesh, self._round, ()), *replies]
+    def add_answer(self, message: m.Received, now: float) -> None:
+        """Raises `RemoteError` if the answer is malformed."""
+        if self._round is not None:
+            self._round.add_answer(message, now)
 
-    def _evaluate_round(self, now: float) -> None:
-        """Draw conclusions from the answers of this round."""
-        outside = any(answer.outside for answer in self._answers.values())
-        # Members on the same network cannot contradict what others have found.
-        found = outcome(self._answers.values()) if outside or not self._answered_from_outside else None
-        self.last_outcome = self.last_outcome if found is None else found
-        addresses = sorted(answer.unpublished for answer in self._answers.values() if answer.unpublished)
-        if addresses:
-            # Members further away cannot reach an address that only the router's neighbours can.
-            self.address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
-        elif found != "" and not self._unanswered:
-            # All members have answered, and none has reached this node at that address.
-            self.address = ""
-        self._answered_from_outside |= outside
-        if outside and found:
+    def _new_round(self, testers: list[NodeKey], now: float) -> Round:
+        self._round_number += 1
+        return Round(self._mesh, self._round_number, testers, self._round_trip, now)
+
+    def _end_round(self, ended: Round, now: float) -> list[Message]:
+        self._round = None
+        if ended.decides_role:
+            self._evaluate(ended, now)
+        return ended.finish(self._testers.members, self._testers.names_of_outdated_peers())
+
+    def _evaluate(self, ended: Round, now: float) -> None:
+        outside = self._testers.outside = [key for key, result in ended.results.items() if result.outside]
+        # Testers on the same network cannot contradict an earlier tester from outside.
+        outcome = majority_outcome(ended.results.values()) if outside or not self._had_outside_tester else None
+        if outside:
+            self._had_outside_tester = True
+        if outcome is not None:
+            self.last_outcome = outcome
+        if outside and outcome not in (None, Outcome.DIALLABLE):
             # A peer outside this network is alive, so this node can be a client again.
-            self._standing_in_for = None
-        if self.active:
-            self._next_round_at = now + self.dialability.judge(found, now) * self._random.uniform(1.0, 1.1)
+            self._stand_in.end()
+        self._update_nat_address(ended, outcome)
+        if self.enabled:
+            self._next_round_at = now + self._hysteresis.count_round(outcome, now) * self._random.uniform(1.0, 1.1)
 
-    def _reply(self, answered: Iterable[NodeKey]) -> list[Message]:
-        """Answer the requests of users with the result of each member."""
-        table = self._members.table
-        tests = []
-        for key in (key for key in answered if key in table):
-            reached, ping_answered = self._answers.get(key), self._ping_answered.get(key)
-            dialled = {"tcp": reached.tcp, "udp": reached.udp} if reached is not None else {}
-            tests.append(
-                {
-                    "member": table[key].record.name,
-                    **dialled,
-                    **({} if ping_answered is None else {"ping": ping_answered}),
-                }
-            )
-        others = [key for key in self._members.rings.peers if key != self._own and key not in self._pruned]
-        old = sorted(table[key].record.name for key in others if table[key].record.protocol < ASKABLE_SINCE)
-        silent = sorted(table[key].record.name for key in self._unanswered if key in table)
-        answer = {"tests": sorted(tests, key=lambda each: str(each["member"])), "silent": silent, "too_old": old}
-        tickets, self._tickets = self._tickets, []
-        return [m.Reply(ticket, answer) for ticket in tickets]
+    def _update_nat_address(self, ended: Round, outcome: Outcome | None) -> None:
+        addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
+        if addresses:
+            # A public address is preferred, because only the router's neighbours can reach a private one.
+            self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
+        elif outcome is not Outcome.DIALLABLE and not ended.unanswered:
+            self.nat_address = None

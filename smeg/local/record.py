@@ -1,7 +1,7 @@
 """Writes this node's own record in one mesh. Nothing else writes it, and its counter never goes back.
 
-`revise` returns the next record if its contents have changed. The caller saves it before it is published. This file
-sends nothing.
+Behaviours set the fields that they own. `revise` signs the next record if the contents have changed, and `publishing`
+decides when to call it.
 """
 
 from __future__ import annotations
@@ -53,16 +53,12 @@ def resigned_far_ahead(record: Record, identity: Secret, random: Random) -> Docu
 class OwnRecordWriter:
     """`wanted` are the contents that the record should have, `certified` is what this node's certificates prove."""
 
-    def __init__(
-        self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode, provisional: bool = False
-    ) -> None:
-        """`provisional`: the endpoints in `wanted` are a guess, so those in the record of an earlier start take
-        precedence."""
-        self._provisional = provisional
+    def __init__(self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode) -> None:
         self._mesh = mesh
         self._identity = identity
         self._wanted = wanted
         self._written: tuple[OwnRecord, bytes] | None = None
+        """The contents and the credential of the newest record. None if a new one is needed in any case."""
         self.certified = certified
         self.record: Record | None = None
         """The newest record, on disk or about to be saved."""
@@ -82,17 +78,16 @@ class OwnRecordWriter:
     def resume(self, record: Record) -> None:
         """Continue with a record that is on disk."""
         self.counter = max(self.counter, record.counter)
-        contents = contents_of(record)
-        via = record.via if self.role is Role.CLIENT else ()
-        earlier_holders = record.earlier_holders if record.name == self._wanted.name else ()
         self._wanted = replace(
-            self._wanted, collision=record.collision, via=via, floor=record.floor, earlier_holders=earlier_holders
+            self._wanted,
+            gossip=record.gossip,
+            wireguard=record.wireguard,
+            collision=record.collision,
+            floor=record.floor,
+            via=record.via if self.role is Role.CLIENT else (),
+            earlier_holders=record.earlier_holders if record.name == self._wanted.name else (),
         )
-        if self._provisional and record.gossip and self._wanted.gossip:
-            port = self._wanted.wireguard[0].port if self._wanted.wireguard else 0
-            wireguard = tuple(replace(endpoint, port=port or endpoint.port) for endpoint in record.wireguard)
-            self._wanted = replace(self._wanted, gossip=record.gossip, wireguard=wireguard)
-        self._written = (contents, record.credential)
+        self._written = (contents_of(record), record.credential)
         self.record = record
 
     def resume_without_record(self, random: Random) -> None:
@@ -108,7 +103,7 @@ class OwnRecordWriter:
         self._wanted = replace(self._wanted, floor=max(self.floor, floor))
 
     def next_counter(self) -> int:
-        """A counter for another document of this node."""
+        """The counter for the next document of this node. The record, the annexes and a leave share it."""
         self.counter += 1
         return self.counter
 
@@ -138,7 +133,7 @@ class OwnRecordWriter:
 
     def adapt_to_members(self, members: Members) -> bool:
         """Adapt to the records that others know: a newer record of this node, or a member with a lower key at the same
-        address. Returns whether there is a newer record that was not known here."""
+        address. Returns whether there is a newer record that this daemon has neither written nor seen before."""
         own = members.get(self.certified.node)
         if own is None:
             return False
@@ -153,24 +148,26 @@ class OwnRecordWriter:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
         return is_unexpected
 
-    def _is_newer(self, known: Record) -> bool:
-        """Whether a record of this node that others know takes precedence over the newest one here. If both have the
-        same counter it does, because others know it."""
+    def _is_newer(self, replicated: Record) -> bool:
+        """Whether the record of this node that other members have takes precedence over the newest one here. It does
+        if the two differ but have the same counter."""
         if self.record is None:
-            return known.counter > self.counter
-        if known.counter == self.record.counter:
-            return known.hash != self.record.hash
-        return known.counter > self.record.counter
+            return replicated.counter > self.counter
+        if replicated.counter == self.record.counter:
+            return replicated.hash != self.record.hash
+        return replicated.counter > self.record.counter
 
-    def set_identity(self, wanted: OwnRecord, provisional: bool = False) -> None:
-        """Take over the name, the endpoints and the kind of client from `wanted`. With `provisional`, endpoints that
-        are known already stay."""
-        before = self._wanted
+    def set_name_and_role(self, contents: OwnRecord) -> None:
+        """Copy the fields that `own_role` decides."""
         self._wanted = replace(
-            before, name=wanted.name, keepalive=wanted.keepalive, client=wanted.client, relays=wanted.relays
+            self._wanted,
+            name=contents.name,
+            client=contents.client,
+            gossip=contents.gossip,
+            wireguard=contents.wireguard,
+            keepalive=contents.keepalive,
+            relays=contents.relays,
         )
-        if not provisional or not before.gossip or not wanted.gossip:
-            self._wanted = replace(self._wanted, gossip=wanted.gossip, wireguard=wanted.wireguard)
         if self.role is not Role.CLIENT:
             self.set_via(())
 

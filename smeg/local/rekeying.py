@@ -22,9 +22,9 @@ from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
-from smeg.local.authority import integer_argument
-from smeg.local.context import MeshContext
-from smeg.local.saving import OnFailed, Purpose
+from smeg.local.arguments import Arguments, integer_argument
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
 from smeg.model.new_keys import LABEL, MAX_OVERLAP, SPEAKS, KeptKey, KeyRequest, PlannedKey
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -36,14 +36,19 @@ KEEP_FORMER_KEY = 120
 """seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
 
 
-class Rekeying:
+class Rekeying(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
         self._publishing = context.publishing
         self._saving = context.saving
         self._wall = context.wall
+        self._listen_port = 0
         self._check_at = 0.0
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.DeviceReady):
+            self._listen_port = message.listen_port
 
     def publish_request(self) -> None:
         """Publish an annex that asks for a certificate with the planned key, or for one without the former key if that
@@ -55,44 +60,39 @@ class Rekeying:
         body = b""
         if wanted is not None:
             proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._context.keys.curve)
-            body = KeyRequest(x25519_public(wanted.secret), proof, self._saving.port, wanted.overlap).body()
+            body = KeyRequest(x25519_public(wanted.secret), proof, self._listen_port, wanted.overlap).body()
         self._publishing.annexes.set(LABEL, body)
 
     def _ends_early(self) -> bool:
         """Whether the user has ended the former key early, but this node's certificate still names it."""
-        kept, signed = self._saving.stored.former, self._publishing.writer.certified.former
+        kept, signed = self._saving.stored.former, self._publishing.certified.former
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
-    def rotate_key(self, request: m.Request, now: float) -> list[Message]:
+    def rotate_key(self, arguments: Arguments) -> Change:
         """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
         stored = self._saving.stored
-        if self._saving.is_pending(Purpose.KEY_PLAN, Purpose.NEW_KEY):
-            raise LocalError("busy", "another change of the key is still being saved", "try again in a moment")
-        if request.arguments.get("end_old") is True:
-            return self._end_former(request, now)
-        overlap = integer_argument(request.arguments, "overlap", DAY, 0, MAX_OVERLAP)
+        if arguments.get("end_old") is True:
+            return self._end_former()
+        overlap = integer_argument(arguments, "overlap", default=DAY, high=MAX_OVERLAP, command="rotate-key")
         if stored.planned is not None:
-            signer = self._signer_name()
-            return [m.Reply(request.ticket, {**self._answer(stored, stored.planned, signer), "already": True})]
+            return Change(answer={**self._answer(stored.planned), "already": True})
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
             hint = "remove them first (`smeg-cli delete-static`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
             message = (
-                f"the key was replaced lately, and the former one counts for {self._time_left(stored.former)} more"
+                f"the key was replaced recently, and the former one counts for {self._time_left(stored.former)} more"
             )
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
-        signer = self._signer_name()
         planned = PlannedKey(new_secret(self._context.entropy), overlap)
-        reply = m.Reply(request.ticket, self._answer(stored, planned, signer))
-        return self._save_plan(replace(stored, planned=planned), now, reply)
+        return self._change_keys(replace(stored, planned=planned), self._answer(planned))
 
-    def _end_former(self, request: m.Request, now: float) -> list[Message]:
+    def _end_former(self) -> Change:
         """End the former key early, as the user asks. Raises `LocalError`."""
         stored, wall = self._saving.stored, self._wall()
-        former, signed = stored.former, self._publishing.writer.certified.former
+        former, signed = stored.former, self._publishing.certified.former
         if former is None or signed is None or signed.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
@@ -103,37 +103,39 @@ class Rekeying:
             "signer": self._signer_name(),
         }
         changed = replace(stored, former=replace(former, until=min(former.until, wall)))
-        return self._save_plan(changed, now, m.Reply(request.ticket, answer))
+        return self._change_keys(changed, answer)
 
-    def _save_plan(self, changed: StoredMesh, now: float, reply: m.Reply | None = None) -> list[Message]:
+    def _change_keys(self, files: StoredMesh, answer: dict[str, Any] | None = None) -> Change:
         def saved(now: float) -> list[Message]:
             self.publish_request()
             return []
 
-        return self._saving.save_files(Purpose.KEY_PLAN, changed, now, reply=reply, on_saved=saved)
+        return Change(files=files, answer=answer, on_saved=saved)
 
     def _signer_name(self) -> str:
         """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
-        own, holders, everybody = self._directory.own, self._directory.admin_nodes(), self._directory.everybody()
-        signer = own if own in holders else self._directory.first_admin_up()
-        found = everybody.get(signer) if signer is not None else None
-        if found is None:
-            names = ", ".join(everybody[node].record.name for node in holders if node in everybody)
+        directory = self._directory
+        admin_nodes, everybody = directory.admin_nodes(), directory.everybody()
+        key = directory.own if directory.own in admin_nodes else directory.first_admin_up()
+        signer = everybody.get(key) if key is not None else None
+        if signer is None:
+            names = ", ".join(everybody[node].record.name for node in admin_nodes if node in everybody)
             hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
             raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
-        if found.record.protocol < SPEAKS:
+        if signer.record.protocol < SPEAKS:
             hint = "upgrade smeg-node there"
-            raise LocalError("old-version", f"{found.record.name} has to sign this, but runs an older version", hint)
-        return found.record.name
+            raise LocalError("old-version", f"{signer.record.name} has to sign this, but runs an older version", hint)
+        return signer.record.name
 
-    def _answer(self, stored: StoredMesh, planned: PlannedKey, signer: str) -> dict[str, Any]:
+    def _answer(self, planned: PlannedKey) -> dict[str, Any]:
+        stored = self._saving.stored
         old = [member.record.name for member in self._directory.members.values() if member.record.protocol < SPEAKS]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),
             "former": str(self._publishing.address),
             "overlap": planned.overlap,
-            "signer": signer,
+            "signer": self._signer_name(),
             "only_new": old,
         }
 
@@ -141,9 +143,7 @@ class Rekeying:
         seconds = former.until - self._wall()
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
-    def switch_key(
-        self, admission: tuple[bytes, ...], certified: CertifiedNode, now: float, on_failed: OnFailed
-    ) -> list[Message]:
+    def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change:
         """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
         mesh restarted."""
         stored = self._saving.stored
@@ -155,24 +155,15 @@ class Rekeying:
             wireguard=stored.planned.secret,
             interface=interface_name(stored.name, stored.id, {stored.interface}),
             planned=None,
-            former=KeptKey(stored.wireguard, stored.interface, self._saving.port, until),
+            former=KeptKey(stored.wireguard, stored.interface, self._listen_port, until),
         )
-        return self._saving.save_files(
-            Purpose.NEW_KEY,
-            changed,
-            now,
-            unpublished=admission,
-            on_saved=lambda _: [m.MeshRekeyed(stored.id)],
-            on_failed=on_failed,
-        )
+        return Change(files=changed, on_saved=lambda now: [m.MeshRekeyed(stored.id)])
 
-    def forget_former_key(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Forget the former key some time after its end."""
         stored = self._saving.stored
-        if stored.former is None or not schedule.is_due(self._check_at):
-            return []
-        self._check_at = schedule.now + CHECK_INTERVAL
-        is_needed = self._wall() < stored.former.until + KEEP_FORMER_KEY or self._ends_early()
-        if is_needed or self._saving.is_pending(Purpose.KEY_PLAN):
-            return []
-        return self._save_plan(replace(stored, former=None), schedule.now)
+        if stored.former is not None and not self._saving.is_writing_files and schedule.is_due(self._check_at):
+            self._check_at = schedule.now + CHECK_INTERVAL
+            if self._wall() >= stored.former.until + KEEP_FORMER_KEY and not self._ends_early():
+                self._saving.commit(self._change_keys(replace(stored, former=None)))
+        return []

@@ -7,6 +7,7 @@ client chooses one. The relay might choose another, from which the answers would
 from __future__ import annotations
 
 from smeg import messages as m
+from smeg.core import Message
 from smeg.device.relays import RelayChoice, Relays, direct_peers
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
@@ -26,29 +27,28 @@ class OwnRelay:
         """Members whose daemon is down, or from which this client gets no heartbeats."""
         self._silent: frozenset[NodeKey] = frozenset()
         self._unfit: frozenset[NodeKey] = frozenset()
-        self._exits: frozenset[NodeKey] | None = None
+        self._next_hops: frozenset[NodeKey] | None = None
         """The peers through which this node's routes lead. None until the routes are known."""
         self._agreed: frozenset[NodeKey] | None = None
-        """Peers with a tunnel by agreement. If relays decrypt, all members have to know of it, because what these peers
-        relay to this node takes that tunnel, too. None until it is known which tunnels an earlier daemon has left."""
+        """The peers to which this node has a direct path. None until the tunnels of an earlier daemon are known."""
         self._choice: RelayChoice | None = None
 
-    def update(
-        self, message: m.MembersChanged | m.LivenessChanged | m.RoutesChanged | m.PathsChanged | m.TunnelsSeen
-    ) -> None:
+    def update(self, message: Message) -> None:
         match message:
             case m.MembersChanged():
                 self._members = message.members
             case m.LivenessChanged():
-                self._pruned, self._down_or_timed_out = message.pruned, message.down | message.timed_out_peers
+                self._pruned = message.pruned
+                self._down_or_timed_out = message.down | message.timed_out_peers
             case m.RoutesChanged():
-                self._exits = frozenset(route.via for route in (*message.routes, *message.own_routes))
+                self._next_hops = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
-                self._agreed, self._unfit = direct_peers(message.hops, self._members), message.unfit
+                self._agreed = direct_peers(message.hops, self._members)
+                self._unfit = message.unfit
             case m.TunnelsSeen():
                 self._silent = frozenset(message.silent)
 
-    def settle(self, own: OwnRecordWriter, schedule: Schedule) -> None:
+    def update_record(self, own: OwnRecordWriter, schedule: Schedule) -> None:
         """Put the peers that are chosen now into the record."""
         if own.role is not Role.CLIENT:
             self._choice = None
@@ -60,7 +60,11 @@ class OwnRelay:
             self._members, self._pruned, schedule.now, self._down_or_timed_out, self._silent, self._unfit
         )
         schedule.wake_at(self._choice.next_deadline())
-        known = self._exits is not None and self._agreed is not None
-        agreed = self._agreed if Relays(self._members, self._pruned).decrypted_members() else None
-        direct = {*(self._exits or ()), *(agreed or ()), *(() if known else named[1:])}
+        direct = set(self._next_hops or ())
+        if Relays(self._members, self._pruned).decrypted_members():
+            # Packets that a peer decrypts and relays to this node take the direct path, too. So all members need it.
+            direct.update(self._agreed or ())
+        if self._next_hops is None or self._agreed is None:
+            # Shortly after a restart, the peers in the earlier record stay.
+            direct.update(named[1:])
         own.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))

@@ -1,8 +1,11 @@
-"""An admin's daemon renews the certificates of members long before they end. It publishes them in one annex, a few at a
-time, until their nodes have adopted them (`own_certificate`).
+"""An admin's daemon signs new certificates for members: after half of their term, when a member asks for another
+WireGuard key (`rekeying`), and when an admin changes a member's rights (`granting`).
 
-Of the admins whose daemons are up, the one that has been an admin for longest does this. Certificates of nodes that are
-off are not renewed: these nodes have half a term to come back.
+It offers the certificates in one annex, a few at a time. A member that finds a newer certificate of its own there
+adopts it (`own_certificate`), and names it in its next record. Then the certificate leaves the annex.
+
+Of the admins whose daemons are up, the one that has been an admin for longest renews certificates. Certificates of
+nodes that are off are not renewed: these nodes have half a term to come back.
 """
 
 from __future__ import annotations
@@ -17,8 +20,8 @@ from smeg.documents.certificates import TERM, AdminCertificate, Grant, NodeCerti
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
-from smeg.local.authority import Authority
-from smeg.local.directory import MemberDirectory
+from smeg.local.admins import renew_admins
+from smeg.local.context import Behaviour, MeshContext
 from smeg.membership.certificate_store import certificates
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import KeyRequest, read_request
@@ -60,18 +63,18 @@ def _names_right_keys(certificate: NodeCertificate, member: Member, request: Key
     return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
 
 
-class Renewing:
-    def __init__(self, directory: MemberDirectory, authority: Authority) -> None:
-        self._directory = directory
-        self._authority = authority
+class Renewing(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._directory = context.directory
+        self._authority = context.authority
         self._pending: dict[NodeKey, NodeCertificate] = {}
         """The certificates that were signed and that their nodes have not adopted yet."""
         self._key_requests: Mapping[NodeKey, bytes] = {}
         """The annexes in which members ask for another WireGuard key."""
         self._check_at = 0.0
         self._renews_from: float | None = None
-        """None until the members are known, which takes a moment after a start. Certificates for them must not be
-        dropped before."""
+        """When `STARTUP_GRACE` ends. None until the members are known."""
 
     def resume(self, annexes: Iterable[Annex]) -> None:
         """Continue to offer the certificates that this node offered before this start."""
@@ -80,7 +83,7 @@ class Renewing:
             (annex for annex in annexes if annex.label == LABEL), key=lambda annex: annex.counter, default=None
         )
         for raw in offered_certificates(newest.body) if newest is not None else ():
-            certificate = self._authority.verifier.read(raw)
+            certificate = self._context.verifier.read(raw)
             if isinstance(certificate, NodeCertificate):
                 self._pending[certificate.key] = certificate
 
@@ -90,7 +93,8 @@ class Renewing:
                 requests = (each[KEY_REQUEST] for each in message.annexes.values() if KEY_REQUEST in each)
                 bodies = {request.node: request.body for request in requests if request.body}
                 if bodies != self._key_requests:
-                    self._key_requests, self._check_at = bodies, 0.0
+                    self._key_requests = bodies
+                    self._check_at = now
             case m.DateChanged():
                 # More certificates may be about to end.
                 self._check_at = min(self._check_at, now)
@@ -108,20 +112,26 @@ class Renewing:
         if request is None:
             return None
         former = member.certified.former
-        ends_former_key = request.overlap == 0 and former is not None and former.until > self._authority.wall()
+        ends_former_key = request.overlap == 0 and former is not None and former.until > self._context.wall()
         if request.wireguard == member.certified.wireguard and not ends_former_key:
             return None
-        return request if request.is_proven(self._authority.mesh, member.certified) else None
+        return request if request.is_proven(self._context.mesh, member.certified) else None
 
-    def check(self, schedule: Schedule) -> bool:
-        """Sign the certificates that are due, if it is time to check. Returns whether it was."""
+    def act(self, schedule: Schedule) -> list[Message]:
+        # Before the members are known, the certificates that were resumed would be dropped.
         if self._renews_from is None or not schedule.is_due(self._check_at):
-            return False
-        now = schedule.now
-        self._check_at = now + MAX_INTERVAL
-        if not self._authority.is_admin():
+            return []
+        if self._authority.is_admin():
+            self._sign_due(schedule.now, self._renews_from)
+        else:
             self._pending = {}
-            return True
+            self._check_at = schedule.now + MAX_INTERVAL
+        offered = [certificate.document.raw for certificate in self._pending.values()]
+        self._context.publishing.annexes.set(LABEL, pack(Word.DOCUMENTS, offered) if offered else b"")
+        return []
+
+    def _sign_due(self, now: float, renews_from: float) -> None:
+        """Update the pending certificates, and set the time of the next check."""
         admin, _ = self._authority.admin()
         everybody = self._directory.everybody()
         self._pending = {
@@ -130,29 +140,25 @@ class Renewing:
             if node in everybody and self._is_still_needed(everybody[node], certificate)
         }
         self._sign_for_new_keys(admin, everybody)
-        if now >= self._renews_from:
+        renew_admins(self._context)
+        if now >= renews_from:
             self._renew_expiring(admin)
         self._check_at = now + self._interval(everybody.get(self._directory.own))
-        if now < self._renews_from:
-            self._check_at = min(self._check_at, self._renews_from)
-        return True
+        if now < renews_from:
+            self._check_at = min(self._check_at, renews_from)
 
     def _interval(self, own: Member | None) -> float:
         """The seconds until the next check."""
         if any(map(self._directory.is_up, self._pending)):
             return MIN_INTERVAL
-        left = own.certified.expires - self._authority.wall() if own is not None else 0
+        left = own.certified.expires - self._context.wall() if own is not None else 0
         return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
-
-    def annex_body(self) -> bytes:
-        """The certificates that their nodes have not adopted yet. Empty if there are none."""
-        return pack(Word.DOCUMENTS, [each.document.raw for each in self._pending.values()]) if self._pending else b""
 
     def _responsibility(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are no admins."""
-        holders, first = self._directory.admin_nodes(), self._directory.first_admin_up()
-        return lambda node: node == self._directory.own or (first == self._directory.own and node not in holders)
+        admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
+        return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
 
     def newest_grant(self, member: Member) -> Grant:
         """The rights of a member once it has adopted the certificate that is offered to it, if there is one."""
@@ -175,7 +181,7 @@ class Renewing:
         """A certificate that replaces the current and the pending one of a member. If the member asks for another
         WireGuard key, it names that key."""
         admin, seed = self._authority.admin()
-        certified, wall = member.certified, self._authority.wall()
+        certified, wall = member.certified, self._context.wall()
         current = self._current_certificate(member)
         last_renewed = max(renewed_at(current), renewed_at(self._pending.get(member.key, current)))
         invite, countersigner = certified.joined_with, certified.countersigner
@@ -193,10 +199,10 @@ class Renewing:
         return self._read(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
-        return self._read(certificates(member.certified, self._authority.mesh)[0])
+        return self._read(certificates(member.certified, self._context.mesh)[0])
 
     def _read(self, raw: bytes) -> NodeCertificate:
-        certificate = self._authority.verifier.read(raw)
+        certificate = self._context.verifier.read(raw)
         assert isinstance(certificate, NodeCertificate)
         return certificate
 
@@ -233,9 +239,9 @@ class Renewing:
                 self._pending[node] = certificate
 
     def _renew_expiring(self, admin: AdminCertificate) -> None:
-        """Renew the certificates of which less than half the time is left, while there is room. Those that end first
+        """Renew the certificates of which less than half the time is left, while there is room. The most urgent
         come first."""
-        wall = self._authority.wall()
+        wall = self._context.wall()
         until = min(wall + TERM, admin.grant.expires)
         is_responsible_for = self._responsibility()
         due = [

@@ -1,14 +1,26 @@
-"""Saves this node's changes in one mesh, and publishes its documents once they are on disk.
+"""The one way in which this node changes anything in a mesh: on disk first, then on the wire.
 
-A document is sent to nobody before the store has confirmed it, so its counter never goes back. A save without an answer
-is repeated, which is harmless. The caller of a save says in callbacks what follows from its success or failure.
+A command or a timer describes what it wants as a `Change`. `Saving.commit` does the rest, always in this order:
+
+1. The Store actor writes the change (`SaveMesh` if the mesh's files change, otherwise `SaveOwn`).
+2. The Membership actor gets the documents in a `Publish`, and treats them like those of any other node: they count on
+   this node, and gossip takes them to all members.
+3. The user gets the answer.
+
+So a counter never goes back, even after a crash. If the change cannot be written, it is undone and the user gets the
+problem. If the store does not answer, the change is sent again, which is harmless.
+
+The files of a mesh change one at a time. Meanwhile commands and timers wait (`is_writing_files`).
+
+Most fields of this node's record, and its annexes, need no `Change` of their own. A behaviour only sets the new value,
+and `publishing` commits the next document.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from enum import Enum, auto
+from typing import Any
 
 from smeg import messages as m
 from smeg.core import Message
@@ -16,191 +28,140 @@ from smeg.errors import LocalError, Problem
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 
-SAVE_AGAIN = 5.0
-"""seconds after which a save is repeated if the store has not answered, or has failed to write something that must not
-be lost."""
-ROLLED_BACK = "profile", "admission", "wireguard", "interface", "planned", "former", "root_seed", "statics"
-"""The fields of `StoredMesh` that get their earlier values back if a change cannot be written."""
-
-OnSaved = Callable[[float], list[Message]]
-"""Takes the time, and returns the messages to send."""
-OnFailed = Callable[[Problem, float], list[Message]]
+RETRY_AFTER = 5.0
+"""seconds after which a change is sent to the store again."""
 
 
-class Purpose(Enum):
-    """The subject of a save. Callers use it to find out whether an earlier change of the same thing is pending."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Change:
+    """A change without documents and files only answers."""
 
-    ENTRY = auto()
-    """The mesh's files and this node's first record after a start."""
-    RECORD = auto()
-    ANNEXES = auto()
-    CONTACTS = auto()
-    PROFILE = auto()
-    STATIC_CLIENTS = auto()
-    RESTORED = auto()
-    """The state that other members still knew after this node was restored from a backup."""
-    ADMIN_DOCUMENTS = auto()
-    CERTIFICATE = auto()
-    KEY_PLAN = auto()
-    """A new WireGuard key is planned, or the former one is ended or forgotten."""
-    NEW_KEY = auto()
-    ROOT_KEY = auto()
-    LEAVE = auto()
+    documents: tuple[bytes, ...] = ()
+    """Signed documents to save and publish."""
+    files: StoredMesh | None = None
+    """The new contents of the mesh's files."""
+    answer: Mapping[str, Any] | None = None
+    """The result of the command. None if another actor reports the success."""
+    waits_for_annexes: bool = False
+    """Whether the command has changed an annex. Then it is answered when the next annexes are on disk."""
+    retry: bool = False
+    """Whether a failed write is repeated until it succeeds, instead of undoing the change."""
+    on_saved: Callable[[float], list[Message]] = lambda now: []
+    on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
 
 
-RETRIED = frozenset({Purpose.RECORD, Purpose.ANNEXES, Purpose.RESTORED})
-"""Saves that are repeated until they succeed. All others are rolled back if they fail."""
-
-
-@dataclass(frozen=True, slots=True)
-class _PendingSave:
-    purpose: Purpose
-    message: m.SaveMesh | m.SaveOwn
-    before: StoredMesh
-    publish: tuple[bytes, ...]
-    reply: m.Reply | None
-    on_saved: OnSaved | None
-    on_failed: OnFailed | None
+@dataclass(slots=True)
+class _PendingChange:
+    change: Change
+    files_before: StoredMesh
+    replies: list[m.Reply]
+    """The answers to send if the change succeeds."""
+    send_at: float = 0.0
+    failure: Problem | None = None
+    """Why the store could not write the change so far."""
 
 
 class Saving:
-    """`stored` has the contents of the files of one mesh, as they will be once everything is saved."""
-
     def __init__(self, stored: StoredMesh) -> None:
         self.stored = stored
-        self.port = stored.listen_port
-        """The port on which WireGuard listens now. It differs from the mesh's own port while another program uses
-        that."""
-        self._ticket = 0
-        self._pending: dict[int, _PendingSave] = {}
-        self._failures: dict[int, Problem] = {}
-        """Why pending saves have failed so far, by ticket."""
-        self._retry_at: float | None = None
-        self._annexes_reply: m.Reply | None = None
+        """The contents of the mesh's files, including a change that is being written."""
+        self._last_number = 0
+        self._pending: dict[int, _PendingChange] = {}
+        """By the number with which the store answers."""
+        self._ready_replies: list[m.Reply] = []
+        self._replies_after_annexes: list[m.Reply] = []
 
-    # Starting a save.
+    @property
+    def is_writing_files(self) -> bool:
+        """Whether a change of the files may still be undone. No other one is committed meanwhile."""
+        return any(each.change.files is not None and not each.change.retry for each in self._pending.values())
 
-    def save_files(
-        self,
-        purpose: Purpose,
-        changed: StoredMesh,
-        now: float,
-        *,
-        publish: tuple[bytes, ...] = (),
-        unpublished: tuple[bytes, ...] = (),
-        reply: m.Reply | None = None,
-        on_saved: OnSaved | None = None,
-        on_failed: OnFailed | None = None,
-    ) -> list[Message]:
-        """Save the mesh's files with the documents `publish` and `unpublished`. Then publish the former, and send
-        `reply`. If the save fails, the reply carries the problem instead."""
-        before, self.stored = self.stored, replace(changed, documents=(*publish, *unpublished))
-        self._ticket += 1
-        forget_root = before.root_seed is not None and changed.root_seed is None
-        message = m.SaveMesh(self.stored, self._ticket, forget_root)
-        return self._start(_PendingSave(purpose, message, before, publish, reply, on_saved, on_failed), now)
-
-    def save_documents(
-        self,
-        purpose: Purpose,
-        documents: tuple[bytes, ...],
-        now: float,
-        *,
-        reply: m.Reply | None = None,
-        on_saved: OnSaved | None = None,
-        on_failed: OnFailed | None = None,
-    ) -> list[Message]:
-        """Save documents that this node has signed. Then publish them, and send `reply`."""
-        self._ticket += 1
-        message = m.SaveOwn(self.stored.id, documents, self._ticket)
-        return self._start(_PendingSave(purpose, message, self.stored, documents, reply, on_saved, on_failed), now)
-
-    def save_as_admin(self, documents: tuple[bytes, ...], now: float, reply: m.Reply | None = None) -> list[Message]:
-        """Save and publish documents that this node has signed as an admin. Without any, `reply` is sent at once."""
-        if not documents:
-            return [reply] if reply is not None else []
-        return self.save_documents(Purpose.ADMIN_DOCUMENTS, documents, now, reply=reply)
-
-    def save_annexes(self, documents: tuple[bytes, ...], now: float) -> list[Message]:
-        reply, self._annexes_reply = self._annexes_reply, None
-        return self.save_documents(Purpose.ANNEXES, documents, now, reply=reply)
-
-    def reply_after_annexes(self, reply: m.Reply, now: float) -> None:
-        """Send this reply once the next annexes are on disk."""
-        self._annexes_reply = reply
-        if self._failures:
-            # The annexes have to wait for the saves that failed.
-            self._retry_at = now
-
-    def _start(self, save: _PendingSave, now: float) -> list[Message]:
-        self._pending[save.message.ticket] = save
-        if self._retry_at is None:
-            self._retry_at = now + SAVE_AGAIN
-        return [save.message]
-
-    # Pending saves.
-
-    def is_pending(self, *purposes: Purpose) -> bool:
-        return any(save.purpose in purposes for save in self._pending.values())
-
-    def has_documents_to_publish(self) -> bool:
-        return any(save.publish for save in self._pending.values())
-
-    def check_no_reply_waits(self) -> None:
-        """Raise `LocalError` if another request waits for the next annexes."""
-        if self._annexes_reply is not None:
-            raise LocalError("busy", "another change is being saved", "try again in a moment")
+    @property
+    def has_unpublished_documents(self) -> bool:
+        return any(each.change.documents for each in self._pending.values())
 
     def check_written(self) -> None:
         """Raise `LocalError` if the store could not write something, and has not done so since."""
-        for problem in self._failures.values():
-            raise LocalError(problem.code, problem.message, problem.hint)
+        for pending in self._pending.values():
+            if pending.failure is not None:
+                raise LocalError(pending.failure.code, pending.failure.message, pending.failure.hint)
 
-    def retry(self, schedule: Schedule) -> list[Message]:
-        if not schedule.is_due(self._retry_at):
+    def commit(self, change: Change, ticket: int | None = None) -> None:
+        """Save, publish and answer. `ticket` identifies the request of a user, if there is one."""
+        replies = [m.Reply(ticket, change.answer)] if ticket is not None else []
+        if change.waits_for_annexes:
+            self._replies_after_annexes += replies
+            replies = []
+            # No annexes are written before the changes that have failed.
+            for pending in self._pending.values():
+                if pending.failure is not None:
+                    pending.send_at = 0.0
+        self._add(change, replies)
+
+    def commit_annexes(self, documents: tuple[bytes, ...]) -> None:
+        """Commit the next annexes, and answer the commands that wait for them."""
+        self._add(Change(documents=documents, retry=True), self._replies_after_annexes)
+        self._replies_after_annexes = []
+
+    def _add(self, change: Change, replies: list[m.Reply]) -> None:
+        if change.files is None and not change.documents:
+            self._ready_replies += replies
+            return
+        self._last_number += 1
+        self._pending[self._last_number] = _PendingChange(change, self.stored, replies)
+        if change.files is not None:
+            self.stored = change.files
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Send the new changes to the store, and repeat those that are due."""
+        out: list[Message] = [*self._ready_replies]
+        self._ready_replies = []
+        for number, pending in self._pending.items():
+            if schedule.is_due(pending.send_at):
+                pending.send_at = schedule.now + RETRY_AFTER
+                out.append(self._store_request(number, pending))
+        return out
+
+    def _store_request(self, number: int, pending: _PendingChange) -> m.SaveMesh | m.SaveOwn:
+        documents = pending.change.documents
+        if pending.change.files is None:
+            return m.SaveOwn(self.stored.id, documents, number)
+        forget_root = pending.files_before.root_seed is not None and self.stored.root_seed is None
+        # A repeated change writes the current files, so that it does not undo a later change.
+        return m.SaveMesh(replace(self.stored, documents=documents), number, forget_root)
+
+    # Answers of the store. A change that was repeated may get several.
+
+    def saved(self, number: int, now: float) -> list[Message]:
+        pending = self._pending.pop(number, None)
+        if pending is None:
             return []
-        self._retry_at = schedule.now + SAVE_AGAIN
-        return [save.message for save in self._pending.values()]
+        documents = pending.change.documents
+        replies = [reply for reply in pending.replies if reply.result is not None]
+        following = pending.change.on_saved(now)
+        if not documents:
+            return [*following, *replies]
+        # Membership passes a reply on once the documents count, because the user's next command may need them.
+        publish = [m.Publish(self.stored.id, documents, reply) for reply in replies]
+        return [*(publish or [m.Publish(self.stored.id, documents)]), *following]
 
-    # Answers of the store. A save that was repeated may get several.
-
-    def saved(self, ticket: int, now: float) -> list[Message]:
-        if ticket not in self._pending:
+    def failed(self, number: int, problem: Problem, now: float) -> list[Message]:
+        pending = self._pending.get(number)
+        if pending is None:
             return []
-        save = self._finish(ticket)
-        following = save.on_saved(now) if save.on_saved is not None else []
-        if save.publish:
-            return [m.Publish(self.stored.id, save.publish, save.reply), *following]
-        return [*following, save.reply] if save.reply is not None else following
+        if pending.change.retry:
+            return self._postpone(pending, problem)
+        del self._pending[number]
+        if pending.change.files is not None:
+            self.stored = pending.files_before
+        refusals = [m.Reply(reply.ticket, problem=problem) for reply in pending.replies]
+        return [*pending.change.on_failed(problem, now), *refusals]
 
-    def failed(self, ticket: int, problem: Problem, now: float) -> list[Message]:
-        if ticket not in self._pending:
-            return []
-        if self._pending[ticket].purpose in RETRIED:
-            return self._postpone(ticket, problem)
-        save = self._finish(ticket)
-        if isinstance(save.message, m.SaveMesh):
-            self._roll_back(save.before, save.message.mesh)
-        following = save.on_failed(problem, now) if save.on_failed is not None else []
-        return [*following, m.Reply(save.reply.ticket, problem=problem)] if save.reply is not None else following
-
-    def _finish(self, ticket: int) -> _PendingSave:
-        save = self._pending.pop(ticket)
-        self._failures.pop(ticket, None)
-        if not self._pending:
-            self._retry_at = None
-        return save
-
-    def _postpone(self, ticket: int, problem: Problem) -> list[Message]:
-        """Keep a failed save for `retry`. Requests that wait for it are answered with the problem now."""
-        save = self._pending[ticket]
-        waiting = [reply for reply in (save.reply, self._annexes_reply) if reply is not None]
-        self._pending[ticket], self._failures[ticket] = replace(save, reply=None), problem
-        self._annexes_reply = None
+    def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
+        """Leave a failed change to `act`. The users who wait for it get the problem now."""
+        waiting = [*pending.replies, *self._replies_after_annexes]
+        self._replies_after_annexes = []
+        pending.replies = []
+        pending.failure = problem
         hint = f"{problem.hint.removesuffix(', then try again')}; smeg-node then completes this by itself"
         return [m.Reply(reply.ticket, problem=replace(problem, hint=hint)) for reply in waiting]
-
-    def _roll_back(self, before: StoredMesh, after: StoredMesh) -> None:
-        """Undo the change from `before` to `after`. Changes that were made since then stay."""
-        changed = (name for name in ROLLED_BACK if getattr(before, name) != getattr(after, name))
-        self.stored = replace(self.stored, **{name: getattr(before, name) for name in changed})

@@ -6,6 +6,7 @@ gets tunnels to them. An admin evicts the static clients of any peer, by another
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from smeg import messages as m
@@ -14,26 +15,29 @@ from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import TERM, Role
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError
-from smeg.local.context import MeshContext
+from smeg.local.arguments import Arguments
+from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Purpose
+from smeg.local.saving import Change
 from smeg.membership.device_names import find_device
 from smeg.model.device_evictions import LABEL as EVICTED
 from smeg.model.device_evictions import MAX_EVICTED, evicted, evictions, read_evictions
 from smeg.model.ipv4 import static_client_address
 from smeg.model.static_clients import LABEL, StaticClient, body, revised, static_clients
+from smeg.schedule import Schedule
 
 
-class StaticClientHost:
+class StaticClientHost(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._saving = context.saving
         self._version = 0
         self._may_be_evicted = False
-        """Whether members or annexes have changed since the last `drop_evicted`."""
+        """Whether members or annexes have changed since the last `act`."""
 
     def update(self, message: Message, now: float) -> None:
-        self._may_be_evicted |= isinstance(message, m.MembersChanged | m.AnnexesChanged)
+        if isinstance(message, m.MembersChanged | m.AnnexesChanged):
+            self._may_be_evicted = True
 
     def announce(self) -> list[Message]:
         """Publish the static clients that are on disk, and ask for tunnels to them."""
@@ -42,72 +46,72 @@ class StaticClientHost:
         self._version += 1
         return [m.StaticClientsServed(self._context.mesh, self._version, clients)]
 
-    def change(self, request: m.Request, now: float) -> list[Message]:
-        """Add or remove a static client, as the user asks."""
-        stored, publishing = self._saving.stored, self._context.publishing
-        record, certified = publishing.record, publishing.writer.certified
-        if certified.role is not Role.PEER or not record.wireguard:
+    def add(self, arguments: Arguments) -> Change:
+        mesh, publishing = self._context.mesh, self._context.publishing
+        clients = self._revised("add-static", arguments)
+        if not publishing.annexes.fits(LABEL, body(clients)):
+            message = f"this peer has no room for another device beside its {len(clients) - 1}"
+            hint = "remove one with `smeg-cli delete-static`, or use another peer"
+            raise LocalError("too-many-static", message, hint)
+        added = clients[-1]
+        answer = {
+            "name": arguments.get("name"),
+            "address": str(overlay_address(mesh, added.wireguard)),
+            "ipv4": str(static_client_address(mesh, added.wireguard)),
+            "prefix": str(overlay_prefix(mesh)),
+            "expires": added.expires,
+            "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
+        }
+        return self._change_to(clients, answer)
+
+    def delete(self, arguments: Arguments) -> Change:
+        return self._change_to(self._revised("delete-static", arguments), {"name": arguments.get("name")})
+
+    def _revised(self, command: str, arguments: Arguments) -> tuple[StaticClient, ...]:
+        """The static clients of this node after a command. Raises `LocalError`."""
+        publishing, wall = self._context.publishing, self._context.wall()
+        certified = publishing.certified
+        if certified.role is not Role.PEER or not publishing.record.wireguard:
             hint = "do this on a peer of the mesh"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
-        if self._saving.is_pending(Purpose.STATIC_CLIENTS):
-            raise LocalError("busy", "another change of devices is still being saved", "try again in a moment")
-        wall = self._context.wall()
         # A member may stay after its certificate has ended.
         until = certified.expires if certified.expires > wall else wall + TERM
-        after = revised(stored.statics, request.command, request.arguments, wall, until)
-        result: dict[str, object] = {"name": request.arguments.get("name")}
-        if request.command == "add-static":
-            if not publishing.annexes.fits(LABEL, body(after)):
-                message = f"this peer has no room for another device beside its {len(after) - 1}"
-                hint = "remove one with `smeg-cli delete-static`, or use another peer"
-                raise LocalError("too-many-static", message, hint)
-            client = after[-1]
-            result |= {
-                "address": str(overlay_address(stored.id, client.wireguard)),
-                "ipv4": str(static_client_address(stored.id, client.wireguard)),
-                "prefix": str(overlay_prefix(stored.id)),
-                "expires": client.expires,
-                "endpoints": [str(endpoint) for endpoint in record.wireguard],
-            }
-        return self._save(after, now, m.Reply(request.ticket, result))
+        return revised(self._saving.stored.statics, command, arguments, wall, until)
 
-    def drop_evicted(self, now: float) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """Remove the static clients of this node that an admin has evicted."""
         context, before = self._context, self._saving.stored.statics
-        if not before or not self._may_be_evicted or self._saving.is_pending(Purpose.STATIC_CLIENTS):
-            return []
-        self._may_be_evicted = False
-        gone = evicted(context.mesh, context.directory.members, context.directory.annexes, context.wall())
-        remaining = tuple(client for client in before if client.wireguard not in gone)
-        return self._save(remaining, now) if remaining != before else []
+        if before and self._may_be_evicted and not self._saving.is_writing_files:
+            self._may_be_evicted = False
+            gone = evicted(context.mesh, context.directory.members, context.directory.annexes, context.wall())
+            remaining = tuple(client for client in before if client.wireguard not in gone)
+            if remaining != before:
+                self._saving.commit(self._change_to(remaining))
+        return []
 
-    def _save(self, clients: tuple[StaticClient, ...], now: float, reply: m.Reply | None = None) -> list[Message]:
-        changed = replace(self._saving.stored, statics=clients)
-        return self._saving.save_files(
-            Purpose.STATIC_CLIENTS, changed, now, reply=reply, on_saved=lambda _: self.announce()
-        )
+    def _change_to(self, clients: tuple[StaticClient, ...], answer: Mapping[str, object] | None = None) -> Change:
+        files = replace(self._saving.stored, statics=clients)
+        return Change(files=files, answer=answer, on_saved=lambda now: self.announce())
 
 
-def find_static_client(directory: MemberDirectory, mesh: str, text: str, wall: int) -> StaticClient | None:
+def find_static_client(context: MeshContext, text: str) -> StaticClient | None:
     """The static client of any peer with this name or address. Raises `LocalError` if there are several."""
-    clients = static_clients(mesh, directory.members, directory.annexes, wall)
+    directory = context.directory
+    clients = static_clients(context.mesh, directory.members, directory.annexes, context.wall())
     address = find_device(clients, directory.members, text)
     return None if address is None else clients[address][1]
 
 
-def evict_static_client(context: MeshContext, client: StaticClient, request: m.Request, now: float) -> list[Message]:
-    """The request is answered when the annex is on disk."""
-    mesh, saving, annexes = context.mesh, context.saving, context.publishing.annexes
-    saving.check_no_reply_waits()
-    reply = m.Reply(request.ticket, {"evicted": client.name, "tunnels": [wireguard_text(client.wireguard)]})
+def evict_static_client(context: MeshContext, client: StaticClient) -> Change:
+    mesh, annexes = context.mesh, context.publishing.annexes
+    answer = {"evicted": client.name, "tunnels": [wireguard_text(client.wireguard)]}
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
     if client.wireguard in before:
-        saving.check_written()
-        return [reply]
+        context.saving.check_written()
+        return Change(answer=answer)
     keys = keys_to_evict(context.directory, mesh, before, client, context.wall())
     annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
-    saving.reply_after_annexes(reply, now)
-    return []
+    return Change(answer=answer, waits_for_annexes=True)
 
 
 def keys_to_evict(

@@ -18,9 +18,9 @@ from tests.local.worlds import UntracedWorld
 
 MESH = "demo"
 DAY = 24 * 3600
-MOST = 14
+MAX_HOSTS = 14
 """machines in total."""
-MONTHS = 120
+MAX_DAYS_OFF = 120
 """days that a member may be off. Its certificate is not renewed meanwhile, but lasts for at least half a year more."""
 
 
@@ -49,7 +49,7 @@ class Life:
             *[self._pass] * 6,
             *[self._switch_on] * 3,
             *[self._switch_off, self._join, self._add_admin, self._divide] * 2,
-            *[self._join_together, self._leave, self._evict, self._evict_with_guests, self._remove_admin],
+            *[self._join_together, self._leave, self._evict, self._evict_with_admitted, self._remove_admin],
             *[self._rotate, self._grant, self._restart, self._lose_database, self._live_without_admins],
         ]
         for _ in range(events):
@@ -67,7 +67,7 @@ class Life:
         assert found is not None, "one is always up"
         return found
 
-    def _tell(self, *words: object) -> None:
+    def _log(self, *words: object) -> None:
         self.story.append(" ".join(str(each.name if isinstance(each, Host) else each) for each in words))
 
     # Time and machines.
@@ -75,13 +75,13 @@ class Life:
     def _pass(self) -> None:
         days = self._random.randint(1, 90)
         for host in sorted(self.members - self.up, key=lambda host: host.number):
-            if self._off[host] + days > MONTHS:
+            if self._off[host] + days > MAX_DAYS_OFF:
                 self._start(host)
         self._settle()
         self._age(days)
 
     def _age(self, days: int) -> None:
-        self._tell(days, "days pass")
+        self._log(days, "days pass")
         self.day += days
         for host in self.world.hosts:
             host.runtime.wall_error += days * DAY
@@ -89,7 +89,7 @@ class Life:
             self._off[host] += days
 
     def _start(self, host: Host) -> None:
-        self._tell(host, "starts")
+        self._log(host, "starts")
         host.start()
         self.up.add(host)
         self._off.pop(host, None)
@@ -103,7 +103,7 @@ class Life:
         last = self.admins & self.up if len(self.admins & self.up) == 1 else set()
         host = self._pick(self.up - last)
         if host is not None and len(self.up & self.members) > 1:
-            self._tell(host, "goes off")
+            self._log(host, "goes off")
             self._random.choice([host.crash, host.kill])()
             self.up.discard(host)
             self._off[host] = 0
@@ -116,7 +116,7 @@ class Life:
         admins = sorted(self.admins, key=lambda host: host.number)
         if len(self.members) < len(admins) + 2:
             return
-        self._tell("all admins go off:", *admins)
+        self._log("all admins go off:", *admins)
         for host in admins:
             host.kill()
         for _ in range(self._random.randint(7, 12)):
@@ -137,7 +137,7 @@ class Life:
         """The host keeps its keys and what it knows of its meshes, which are in other files."""
         host = self._pick(self.up & self.members)
         if host is not None and len(self.up & self.members) > 2:
-            self._tell(host, "loses its database")
+            self._log(host, "loses its database")
             host.kill()
             for documents in host.disk._documents.values():
                 documents.clear()
@@ -157,20 +157,20 @@ class Life:
 
     def _join(self) -> None:
         outside = self._pick(self.up - self.members)
-        if len(self.world.hosts) < MOST and (outside is None or self._random.random() < 0.4):
+        if len(self.world.hosts) < MAX_HOSTS and (outside is None or self._random.random() < 0.4):
             outside = self._new_machine()
         if outside is not None:
             self._let_in(outside, self._admin().ask("invite", mesh=MESH)["token"])
 
     def _join_together(self) -> None:
         token = self._admin().ask("invite", mesh=MESH, uses=3)["token"]
-        for _ in range(min(self._random.randint(1, 3), MOST - len(self.world.hosts))):
+        for _ in range(min(self._random.randint(1, 3), MAX_HOSTS - len(self.world.hosts))):
             self._let_in(self._new_machine(), token)
 
     def _let_in(self, host: Host, token: str) -> None:
-        self._tell(host, "joins")
+        self._log(host, "joins")
         if _is_in(host):
-            # The host is no longer a member, and was told so.
+            # The host is no longer a member, and knows it.
             host.ask("leave-mesh", mesh=MESH)
         host.ask("join-mesh", token=token)
         self.members.add(host)
@@ -178,38 +178,38 @@ class Life:
     def _leave(self) -> None:
         host = self._pick(self.members & self.up - self.admins)
         if host is not None and len(self.members) > 2:
-            self._tell(host, "leaves")
+            self._log(host, "leaves")
             host.ask("leave-mesh", mesh=MESH)
             self.members.discard(host)
 
-    def _evict(self, by: Host | None = None, with_guests: bool = False) -> None:
+    def _evict(self, by: Host | None = None, with_admitted: bool = False) -> None:
         by = by or self._admin()
-        host = self._pick(self.members - {by} - (self.admins if with_guests or self._sides else set()))
+        host = self._pick(self.members - {by} - (self.admins if with_admitted or self._sides else set()))
         if host is not None and len(self.members) > 3:
-            self._tell(by, "evicts", host, "with its guests" if with_guests else "")
-            self._gone(host, by.ask("evict", mesh=MESH, node=host.name, with_guests=with_guests))
+            self._log(by, "evicts", host, "with the members that it admitted" if with_admitted else "")
+            self._gone(host, by.ask("evict", mesh=MESH, node=host.name, with_guests=with_admitted))
 
     def _gone(self, host: Host, answer: Mapping[str, Any]) -> None:
-        names = {host.name, *(guest["name"] for guest in answer["guests"] if not guest["stays"])}
+        names = {host.name, *(row["name"] for row in answer["guests"] if not row["stays"])}
         gone = {member for member in self.members if member.name in names}
         self.members -= gone
         self.admins -= gone
 
-    def _evict_with_guests(self) -> None:
-        self._evict(with_guests=True)
+    def _evict_with_admitted(self) -> None:
+        self._evict(with_admitted=True)
 
     def _rotate(self) -> None:
         """A rotation takes effect only when an admin is up. So the former key may still be in use at the next
         attempt."""
         if host := self._pick(self.members & self.up):
-            self._tell(host, "rotates its key")
+            self._log(host, "rotates its key")
             with refused("key-changing", *(["no-admin-up"] if self._sides else [])):
                 host.ask("rotate-key", mesh=MESH)
 
     def _grant(self, by: Host | None = None) -> None:
         by, host = by or self._admin(), self._pick(self.members)
         assert host is not None
-        self._tell(by, "changes", host)
+        self._log(by, "changes", host)
         by.ask("grant", mesh=MESH, node=host.name, exit=self._random.random() < 0.5)
 
     # Admins. Only the founder has the root key.
@@ -217,14 +217,14 @@ class Life:
     def _add_admin(self) -> None:
         host = self._pick(self.members - self.admins)
         if host is not None and self.founder in self.admins & self.up:
-            self._tell(host, "becomes an admin")
+            self._log(host, "becomes an admin")
             self.founder.ask("admin-add", mesh=MESH, node=host.name)
             self.admins.add(host)
 
     def _remove_admin(self) -> None:
         by = self._admin()
         if host := self._pick(self.admins - {by, self.founder}):
-            self._tell(by, "removes the admin", host)
+            self._log(by, "removes the admin", host)
             by.ask("admin-remove", mesh=MESH, node=host.name)
             self.admins.discard(host)
 
@@ -245,26 +245,30 @@ class Life:
         self._random.shuffle(everybody)
         middle = self._random.randint(1, len(everybody) - 1)
         self._sides = everybody[:middle], everybody[middle:]
-        self._tell("apart:", *self._sides[0])
+        self._log("apart:", *self._sides[0])
         self._cut()
-        ruler = self._admin()
+        evicting_admin = self._admin()
         for _ in range(self._random.randint(1, 4)):
             self.world.run(self._random.choice([5.0, 200.0]))
             self._here = self._random.choice(self._sides)
             self.up = set(self._here)
-            self._happen(ruler)
+            self._happen(evicting_admin)
             self.up = {host for side in self._sides for host in side}
             if self._random.random() < 0.5:
                 self._age(self._random.randint(1, 20))
         self._sides = None
-        self._tell("together")
+        self._log("together")
         self.world.network.heal()
 
-    def _happen(self, ruler: Host) -> None:
+    def _happen(self, evicting_admin: Host) -> None:
         """Let something happen in one half, as if there were no other."""
         acts: list[Callable[[], None]] = [self._rotate]
         acts += [self._join] * 2 if self.up & self.admins else []
-        acts += [lambda: self._evict(ruler), lambda: self._grant(ruler)] if ruler in self.up else []
+        acts += (
+            [lambda: self._evict(evicting_admin), lambda: self._grant(evicting_admin)]
+            if evicting_admin in self.up
+            else []
+        )
         # This half may not know what the other one knows.
         with refused("unknown-node"):
             self._random.choice(acts)()
@@ -290,7 +294,7 @@ class Life:
             if late:
                 yield f"{host.name} sees that the certificates of {late} were not renewed"
         for host in self.up - self.members:
-            # An evicted host leaves the mesh. If its certificate ran out before it heard of the eviction, it reports
+            # An evicted host leaves the mesh. If its certificate ran out before it learned of the eviction, it reports
             # that instead.
             problems = {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
             if _is_in(host) and not problems & {"membership-expired", "membership-orphaned"}:

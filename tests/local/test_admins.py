@@ -7,13 +7,12 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
-from tests.local.worlds import UntracedWorld
+from tests.local.worlds import codes, refusal, started_world
 
 
 def mesh_of(count: int) -> tuple[World, tuple[Host, ...]]:
     """A mesh that the first host has created. The second host has been made an admin."""
-    world = UntracedWorld(7, count, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
+    world = started_world(7, count)
     first, *others = world.hosts
     first.ask("new-mesh", name="demo")
     for host in others[:-1]:
@@ -37,9 +36,7 @@ def test_an_admin_invites_and_evicts_until_another_removes_it() -> None:
     first.ask("admin-remove", mesh="demo", node="host2")
     assert world.run(30.0, lambda: admins(second) == ["host1"])
     assert set(first.members("demo")) == {"host1", "host2"}, "what it did before stands"
-    with pytest.raises(LocalError) as refused:
-        second.ask("invite", mesh="demo")
-    assert refused.value.problem.code == "not-an-admin"
+    assert refusal(second, "invite").code == "not-an-admin"
     with pytest.raises(LocalError) as refused:
         late.ask("join-mesh", token=token)
     assert refused.value.problem.code == "token-revoked"
@@ -52,7 +49,7 @@ def test_an_admin_invites_and_evicts_until_another_removes_it() -> None:
 
 def test_undo_removes_the_members_that_a_removed_admin_admitted_recently() -> None:
     world, (first, second, early, late) = mesh_of(4)
-    world.run(100.0, lambda: False)
+    world.run(100.0)
     late.ask("join-mesh", token=second.ask("invite", mesh="demo")["token"])
     assert world.run(30.0, lambda: "host4" in first.members("demo"))
     first.ask("admin-remove", mesh="demo", node="host2", undo=60)
@@ -60,16 +57,13 @@ def test_undo_removes_the_members_that_a_removed_admin_admitted_recently() -> No
     assert world.run(30.0, lambda: set(early.members("demo")) == {"host1", "host2", "host3"})
 
 
-def test_an_evicted_admin_is_none_and_the_last_one_stays() -> None:
+def test_an_evicted_admin_is_removed_as_admin_and_the_last_admin_stays() -> None:
     world, (first, *_) = mesh_of(4)
-    with pytest.raises(LocalError) as refused:
-        first.ask("admin-remove", mesh="demo", node="host3")
-    assert refused.value.problem.code == "not-an-admin"
+    assert refusal(first, "admin-remove", node="host3").code == "not-an-admin"
+    assert "admin remove --help" in refusal(first, "admin-remove", node="host2", undo=-1).hint
     first.ask("evict", mesh="demo", node="host2")
     assert world.run(30.0, lambda: admins(first) == ["host1"])
-    with pytest.raises(LocalError) as refused:
-        first.ask("admin-remove", mesh="demo", node="host1")
-    assert refused.value.problem.code == "last-admin"
+    assert refusal(first, "admin-remove", node="host1").code == "last-admin"
 
 
 def test_the_first_admin_is_still_known_after_another_has_changed_what_it_may_do() -> None:
@@ -153,11 +147,7 @@ def test_a_node_admitted_by_a_removed_admin_learns_that_it_is_no_member() -> Non
     assert world.run(120.0, lambda: set(second.members("demo")) == {"host1", "host2", "host3"})
     late.start()
     world.run(1.0)
-
-    def codes() -> set[str]:
-        return {problem["code"] for problem in late.dashboard.status(None, 0.0)["problems"]}
-
-    assert world.run(120.0, lambda: "membership-orphaned" in codes())
+    assert world.run(120.0, lambda: "membership-orphaned" in codes(late))
     token = first.ask("invite", mesh="demo")["token"]
     with pytest.raises(LocalError) as refused:
         late.ask("join-mesh", token=token)

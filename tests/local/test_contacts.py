@@ -12,13 +12,12 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.tokens import Contact
-from smeg.local.contacts import AGAIN, CONTACTS_AFTER, CONTACTS_EVERY, Introduction, StoredContacts
-from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Saving
+from smeg.local.contacts import INTRODUCTION_INTERVAL, MIN_REFRESH_INTERVAL, REFRESH_DELAY, Introduction, StoredContacts
 from smeg.model.members import Members
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh, NodeLedger
+from tests.local.worlds import context_of
 
 MESH = MadeMesh("introduction")
 OWN = MESH.founder("own")
@@ -30,7 +29,7 @@ for each in (OWN, *OTHERS):
 CONTACTS = tuple(Contact(LEDGER.members[each.key].certified.curve, ()) for each in OTHERS)
 
 
-def known(count: int) -> Members:
+def members_with(count: int) -> Members:
     """This node, and this many of its contacts."""
     return Members.of({each.key: LEDGER.members[each.key] for each in (OWN, *OTHERS[:count])})
 
@@ -54,7 +53,7 @@ def asked(introduction: Introduction, contacts: tuple[Contact, ...], attempts: i
         out = introduction.poll(mesh, RECORD, Schedule(at))
         found.append([message.to for message in out if isinstance(message, m.SendGuest)])
         assert [message.curve for message in out if isinstance(message, m.Dial)] == found[-1]
-        assert next_at(introduction) == at + AGAIN
+        assert next_at(introduction) == at + INTRODUCTION_INTERVAL
     return found
 
 
@@ -64,8 +63,8 @@ def test_one_is_asked_then_two_then_four_and_none_twice_before_all_were(own: byt
     introduction.begin(10.0, just_joined=False)
     rounds = asked(introduction, CONTACTS[:count], 6)
     assert [len(each) for each in rounds] == [min(2**attempt, count) for attempt in range(6)]
-    said = [curve for each in rounds for curve in each][:count]
-    assert len(set(said)) == count
+    order = [curve for each in rounds for curve in each][:count]
+    assert len(set(order)) == count
 
 
 def test_a_joiner_first_asks_the_peer_that_admitted_it_and_other_nodes_spread() -> None:
@@ -91,66 +90,74 @@ def over(introduction: Introduction) -> bool:
 
 def test_introductions_stop_once_half_of_the_contacts_are_known() -> None:
     introduction = begun(just_joined=False)
-    introduction.members_changed(known(3), CONTACTS)
+    introduction.members_changed(members_with(3), CONTACTS)
     assert not over(introduction)
-    introduction.members_changed(known(4), CONTACTS)
+    introduction.members_changed(members_with(4), CONTACTS)
     assert over(introduction)
 
 
 def test_a_joiner_stops_its_introductions_once_any_member_is_known() -> None:
     introduction = begun(just_joined=True)
-    introduction.members_changed(known(1), CONTACTS)
+    introduction.members_changed(members_with(1), CONTACTS)
     assert over(introduction)
 
 
 def test_a_node_that_knows_few_contacts_asks_each_at_most_once_more() -> None:
     introduction = begun(just_joined=False)
     for _ in range(4):
-        introduction.members_changed(known(1), CONTACTS)
+        introduction.members_changed(members_with(1), CONTACTS)
         asked(introduction, CONTACTS, 1)
-    introduction.members_changed(known(1), CONTACTS)
+    introduction.members_changed(members_with(1), CONTACTS)
     assert over(introduction)
 
 
+class Node:
+    """The stored contacts of this node, in a mesh with one other peer that publishes `endpoint`."""
+
+    def __init__(self, endpoint: Endpoint) -> None:
+        ledger = NodeLedger(MESH.id)
+        for node in (OWN, OTHERS[0]):
+            ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (endpoint,), ())).raw])
+        self._members = m.MembersChanged(MESH.id, 1, ledger.members)
+        context = context_of(MESH, OWN)
+        context.directory.update(self._members)
+        self.contacts = StoredContacts(context)
+        self.saving = context.saving
+
+    def members_change(self, now: float) -> None:
+        self.contacts.update(self._members, now)
+
+    def written(self, now: float) -> list[tuple[Contact, ...]]:
+        """The contacts that go to the disk at this time."""
+        self.schedule = Schedule(now)
+        self.contacts.act(self.schedule)
+        saves = self.saving.act(self.schedule)
+        for save in saves:
+            self.saving.saved(save.ticket, now)
+        return [save.mesh.contacts for save in saves]
+
+
 def test_contacts_are_written_some_time_after_members_changed_and_only_if_they_differ() -> None:
-    ledger = NodeLedger(MESH.id)
-    for node in (OWN, OTHERS[0]):
-        ledger.take(
-            [*node.certificates, node.record(1, OwnRecord(node.label, (Endpoint("192.0.2.1", 51800),), ())).raw]
-        )
-    neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
-    neighbours.update(m.MembersChanged(MESH.id, 1, ledger.members))
-    contacts = StoredContacts(neighbours, saving)
-    contacts.members_changed(0.0)
-    assert contacts.refresh(Schedule(CONTACTS_AFTER - 0.1), active=True) == []
-    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=False) == [], "not before the node takes part"
-    (written,) = contacts.refresh(Schedule(2 * CONTACTS_AFTER), active=True)
-    assert isinstance(written, m.SaveMesh)
-    assert [contact.curve for contact in written.mesh.contacts] == [ledger.members[OTHERS[0].key].certified.curve]
-    contacts.members_changed(2 * CONTACTS_AFTER)
-    later = Schedule(2 * CONTACTS_AFTER)
-    assert contacts.refresh(later, active=True) == []
-    assert later.deadline == 2 * CONTACTS_AFTER + CONTACTS_EVERY
-    assert contacts.refresh(Schedule(2 * CONTACTS_AFTER + CONTACTS_EVERY), active=True) == []
+    endpoint = Endpoint("192.0.2.1", 51800)
+    node = Node(endpoint)
+    node.members_change(0.0)
+    assert node.written(REFRESH_DELAY - 0.1) == []
+    assert node.written(REFRESH_DELAY) == [(Contact(CONTACTS[0].curve, (endpoint,)),)]
+    node.members_change(REFRESH_DELAY)
+    assert node.written(REFRESH_DELAY) == []
+    assert node.schedule.deadline == REFRESH_DELAY + MIN_REFRESH_INTERVAL
+    assert node.written(REFRESH_DELAY + MIN_REFRESH_INTERVAL) == []
 
 
-def test_where_a_code_was_answered_is_kept_as_long_as_its_maker_is_a_member() -> None:
+def test_the_endpoint_of_a_short_code_is_kept_while_its_inviter_is_a_member() -> None:
     typed, inner = Endpoint("home.example.net", 51820), Endpoint("10.0.0.5", 51800)
-    ledger = NodeLedger(MESH.id)
-    for node in (OWN, OTHERS[0]):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (inner,), ())).raw])
-    curve = ledger.members[OTHERS[0].key].certified.curve
-    neighbours, saving = MemberDirectory(OWN.key), Saving(stored(()))
-    contacts = StoredContacts(neighbours, saving)
-    told, saved = contacts.add(Contact(curve, (inner,), typed), 0.0)
-    assert told == m.MembersFoundAt(MESH.id, 1, {curve: typed})
-    assert isinstance(saved, m.SaveMesh)
-    neighbours.update(m.MembersChanged(MESH.id, 1, ledger.members))
-    contacts.members_changed(0.0)
-    assert contacts.refresh(Schedule(CONTACTS_AFTER), active=True) == [], "nothing has changed"
-    assert saving.stored.contacts == (Contact(curve, (inner,), typed),)
+    node, contact = Node(inner), Contact(CONTACTS[0].curve, (inner,), typed)
+    assert node.contacts.add(contact) == [m.MembersFoundAt(MESH.id, 1, {contact.curve: typed})]
+    assert node.written(0.0) == [(contact,)]
+    node.members_change(0.0)
+    assert node.written(REFRESH_DELAY) == []
     # An inner address that the member publishes need not be stored, and may belong to another host tomorrow.
-    contacts.add(Contact(curve, (inner,), replace(inner, port=51820)), 10.0)
-    contacts.members_changed(10.0)
-    told, saved = contacts.refresh(Schedule(CONTACTS_EVERY + CONTACTS_AFTER), active=True)
-    assert told == m.MembersFoundAt(MESH.id, 3, {})
+    node.contacts.add(replace(contact, found=replace(inner, port=51820)))
+    node.written(10.0)
+    node.members_change(10.0)
+    assert node.contacts.act(Schedule(MIN_REFRESH_INTERVAL + REFRESH_DELAY)) == [m.MembersFoundAt(MESH.id, 3, {})]

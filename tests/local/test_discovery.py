@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.gossip.frames import HELLO_ANSWER, hello_answer, parse
 from smeg.errors import RemoteError
-from smeg.local.discovery import ASKED, KEPT, Discovery, seen_address
+from smeg.local.discovery import MAX_EXTRA_DIALS, MAX_REPORTS, Discovery, seen_address
 from tests.builders import QUICK
 
 TRUE, LIE, LOCAL = "192.0.2.7", "198.51.100.66", "10.0.0.5"
@@ -19,16 +19,18 @@ EVERYBODY = frozenset(bytes([number]) for number in range(256))
 addresses = st.one_of(st.ip_addresses(v=4), st.ip_addresses(v=6))
 
 
-def heard(*said: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, ...] = (LOCAL,)) -> tuple[str, ...]:
+def agreed_on(
+    *reports: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, ...] = (LOCAL,)
+) -> tuple[str, ...]:
     """The addresses that are agreed on when each of several members reports one of these."""
     discovery = Discovery()
-    for number, address in enumerate(said):
+    for number, address in enumerate(reports):
         discovery.add_report(bytes([number]), ip_address(address).packed)
     return discovery.agreed(members, local)
 
 
 @pytest.mark.parametrize(
-    ("said", "agreed"),
+    ("reports", "agreed"),
     [
         ([], ()),
         ([TRUE], ()),
@@ -43,8 +45,8 @@ def heard(*said: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, .
         (["fe80::1", "fe80::1", "ff02::1", "ff02::1", "::", "::"], ()),
     ],
 )
-def test_a_majority_of_at_least_two_decides(said: list[str], agreed: tuple[str, ...]) -> None:
-    assert heard(*said) == agreed
+def test_a_majority_of_at_least_two_decides(reports: list[str], agreed: tuple[str, ...]) -> None:
+    assert agreed_on(*reports) == agreed
 
 
 @QUICK
@@ -67,7 +69,7 @@ def test_one_lying_member_cannot_change_the_agreed_address(
 
 
 def test_reports_of_strangers_do_not_count() -> None:
-    assert heard(TRUE, TRUE, members=frozenset({bytes([0])})) == ()
+    assert agreed_on(TRUE, TRUE, members=frozenset({bytes([0])})) == ()
 
 
 def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
@@ -89,28 +91,28 @@ def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
 
     def asked() -> int:
         discovery.agreed(EVERYBODY, (LOCAL,))
-        return sum(discovery.ask_another(EVERYBODY, (LOCAL,)) for _ in range(10 * ASKED))
+        return sum(discovery.ask_another(EVERYBODY, (LOCAL,)) for _ in range(10 * MAX_EXTRA_DIALS))
 
     assert asked() == 0
     discovery.add_report(b"\1", ip_address(LOCAL).packed)
     assert asked() == 0, "it is this host's own"
     discovery.add_report(b"\1", ip_address(TRUE).packed)
-    assert asked() == ASKED
+    assert asked() == MAX_EXTRA_DIALS
     discovery.add_report(b"\2", ip_address(TRUE).packed)
     assert asked() == 0, "two agree"
     discovery.add_report(b"\1", ip_address(LIE).packed)
-    assert asked() == ASKED
+    assert asked() == MAX_EXTRA_DIALS
     discovery.add_report(b"\2", ip_address(LIE).packed)
     assert asked() == 0
     discovery.add_report(b"\1", ip_address(TRUE).packed)
-    assert asked() == ASKED, "it may have moved back"
+    assert asked() == MAX_EXTRA_DIALS, "it may have moved back"
 
 
 def test_the_number_of_reports_is_bounded() -> None:
     discovery = Discovery()
-    for number in range(10 * KEPT):
+    for number in range(10 * MAX_REPORTS):
         discovery.add_report(number.to_bytes(4, "big"), ip_address(TRUE).packed)
-    assert len(discovery._reports) == KEPT
+    assert len(discovery._reports) == MAX_REPORTS
 
 
 @QUICK

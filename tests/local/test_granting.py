@@ -13,16 +13,13 @@ from scenarios.simulated.simulation import Host
 from smeg import messages as m
 from smeg.documents.annexes import read_annex
 from smeg.documents.certificates import Grant, Role
-from smeg.documents.keys import node_key
 from smeg.errors import LocalError
-from smeg.local.authority import Authority
-from smeg.local.directory import MemberDirectory
+from smeg.local.context import MeshContext
 from smeg.local.granting import changed_grant
 from smeg.local.renewing import LABEL, Renewing
-from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, secret
-from tests.local.worlds import UntracedWorld
+from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.local.worlds import context_of, quick_mesh, refusal, started_world
 
 PREFIXES = st.builds(
     lambda number, length: IPv6Network((0x2001 << 112 | number << 96, 128)).supernet(new_prefix=length),
@@ -64,14 +61,12 @@ def may(host: Host, node: str) -> tuple[str, list[str], bool]:
 
 
 def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
-    world = UntracedWorld(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
-    world.form()
+    world = quick_mesh(13, 3)
     admin, peer, other = world.hosts
     address = next(row["address"] for row in peer.dashboard.members("demo")["members"] if row["self"])
 
-    told = admin.ask("grant", mesh="demo", node="host2", prefixes=["2001:db8::/32"], exit=True)
-    assert told["prefixes"] == ["2001:db8::/32"]
+    answer = admin.ask("grant", mesh="demo", node="host2", prefixes=["2001:db8::/32"], exit=True)
+    assert answer["prefixes"] == ["2001:db8::/32"]
     assert world.run(10.0, lambda: may(other, "host2") == ("peer", ["2001:db8::/32"], True))
     admin.ask("grant", mesh="demo", node="host2", prefixes=["2001:db8::/32"], revoke=True)
     admin.ask("grant", mesh="demo", node="host2", role="client")
@@ -82,10 +77,15 @@ def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
         peer.ask("grant", mesh="demo", node="host2", role="peer")
 
 
+def test_a_grant_that_is_refused_for_a_tag_changes_no_rights() -> None:
+    world = quick_mesh(13, 2)
+    admin, _ = world.hosts
+    assert refusal(admin, "grant", node="host2", exit=True, tags=["no tag"]).code == "bad-argument"
+    assert not world.run(5.0, lambda: may(admin, "host2")[2])
+
+
 def test_a_node_that_was_off_takes_its_new_rights_when_it_is_back_even_if_the_admin_was_off_in_between() -> None:
-    world = UntracedWorld(13, 3, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
-    world.form()
+    world = quick_mesh(13, 3)
     admin, peer, other = world.hosts
     peer.kill()
     assert world.run(60.0, lambda: admin.members("demo")["host2"] != "alive")
@@ -104,34 +104,32 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     peer = mesh.joined("peer", mesh.invite("peer"), admin)
     ledger = NodeLedger(mesh.id)
     ledger.take([*admin.documents(), *peer.documents()])
-    root, credentials = node_key(mesh.root), tuple(admin.certificates)
-    stored = StoredMesh(mesh.id, "home", root, "wg0", 51820, admin.wireguard, credentials, admin_seed=mesh.admin_seed)
 
-    def started() -> tuple[MemberDirectory, Renewing]:
-        directory = MemberDirectory(admin.key, "home")
-        authority = Authority(stored, VERIFIER, lambda count: secret("entropy").reveal()[:count], lambda: WALL)
-        return directory, Renewing(directory, authority)
+    def started() -> tuple[MeshContext, Renewing]:
+        context = context_of(mesh, admin, admin_seed=mesh.admin_seed)
+        return context, Renewing(context)
 
-    def offered(renewing: Renewing, now: float) -> bytes | None:
-        return renewing.annex_body() if renewing.check(Schedule(now)) else None
+    def offered(renewing: Renewing, now: float) -> bytes:
+        renewing.act(Schedule(now))
+        return context.publishing.annexes.body(LABEL)
 
     member = ledger.members[peer.key]
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
     members = m.MembersChanged(mesh.id, 1, ledger.members)
-    directory, renewing = started()
-    directory.update(members)
+    context, renewing = started()
+    context.directory.update(members)
     renewing.update(members, 0.0)
     renewing.offer(member, as_exit)
-    said = offered(renewing, 0.0)
-    assert said
+    first_body = offered(renewing, 0.0)
+    assert first_body
 
-    directory, renewing = started()
-    renewing.resume([read_annex(admin.annex(LABEL, body=said))])
-    assert offered(renewing, 0.0) is None
-    directory.update(members)
+    context, renewing = started()
+    renewing.resume([read_annex(admin.annex(LABEL, body=first_body))])
+    assert offered(renewing, 0.0) == b""
+    context.directory.update(members)
     renewing.update(members, 1.0)
-    assert offered(renewing, 2.0) == said
+    assert offered(renewing, 2.0) == first_body
     assert renewing.newest_grant(member) == as_exit
     # The peer may have taken the first certificate already. So it needs the second one, although that only restores its
     # first rights.
@@ -141,32 +139,31 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     assert offered(renewing, 1000.0) == newer
 
     # After a crash, both annexes may be on disk, in any order.
-    both = [read_annex(admin.annex(LABEL, counter, body)) for counter, body in ((1, said), (2, newer))]
+    both = [read_annex(admin.annex(LABEL, counter, body)) for counter, body in ((1, first_body), (2, newer))]
     for annexes in (both, both[::-1]):
-        directory, renewing = started()
+        context, renewing = started()
         renewing.resume(annexes)
-        directory.update(members)
+        context.directory.update(members)
         renewing.update(members, 0.0)
         assert offered(renewing, 1.0) == newer
 
 
-def test_an_eviction_spares_those_whom_a_changed_member_had_let_in() -> None:
-    world = UntracedWorld(5, 4, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
+def test_an_eviction_spares_the_members_that_a_changed_member_had_admitted() -> None:
+    world = started_world(5, 4)
     # The changed member has the highest key, so it is looked at last.
-    first, gone, guest, changed_grant = sorted(world.hosts, key=lambda host: host.key)
+    first, gone, admitted, changed = sorted(world.hosts, key=lambda host: host.key)
     first.ask("new-mesh", name="demo")
     token = first.ask("invite", mesh="demo", uses=2)["token"]
-    for host in (changed_grant, gone):
+    for host in (changed, gone):
         host.ask("join-mesh", token=token)
-    first.ask("admin-add", mesh="demo", node=changed_grant.name)
-    assert world.run(30.0, lambda: len(changed_grant.ask("admin-list", mesh="demo")["admins"]) == 2)
-    guest.ask("join-mesh", token=changed_grant.ask("invite", mesh="demo")["token"])
-    assert world.run(30.0, lambda: guest.name in first.members("demo"))
-    first.ask("grant", mesh="demo", node=changed_grant.name, exit=True)
+    first.ask("admin-add", mesh="demo", node=changed.name)
+    assert world.run(30.0, lambda: len(changed.ask("admin-list", mesh="demo")["admins"]) == 2)
+    admitted.ask("join-mesh", token=changed.ask("invite", mesh="demo")["token"])
+    assert world.run(30.0, lambda: admitted.name in first.members("demo"))
+    first.ask("grant", mesh="demo", node=changed.name, exit=True)
     world.run(10.0)
-    # The evicted member had used the same token as the changed one, whose first certificate admitted the guest.
+    # The evicted member had used the same token as the changed one, whose first certificate admitted another member.
     first.ask("evict", mesh="demo", node=gone.name)
     world.run(10.0)
-    left = {first.name, guest.name, changed_grant.name}
-    assert all(set(host.members("demo")) == left for host in (first, guest, changed_grant))
+    left = {first.name, admitted.name, changed.name}
+    assert all(set(host.members("demo")) == left for host in (first, admitted, changed))

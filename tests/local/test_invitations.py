@@ -11,7 +11,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.removes import LastingEviction
 from smeg.errors import LocalError
 from tests.builders import VERIFIER
-from tests.local.worlds import DAY, UntracedWorld, codes, led_to
+from tests.local.worlds import DAY, UntracedWorld, codes, only_via, started_world
 
 
 def tokens(host: Host) -> dict[str, Any]:
@@ -19,13 +19,12 @@ def tokens(host: Host) -> dict[str, Any]:
 
 
 def mesh_of(count: int) -> World:
-    world = UntracedWorld(17, count, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
+    world = started_world(17, count)
     world.hosts[0].ask("new-mesh", name="demo")
     return world
 
 
-def test_a_cancelled_token_lets_nobody_in_and_who_came_by_it_stays() -> None:
+def test_a_cancelonly_viaken_lets_nobody_in_and_its_users_stay() -> None:
     world = mesh_of(4)
     admin, peer, _, late = world.hosts
     token = admin.ask("invite", mesh="demo", uses=3)["token"]
@@ -44,25 +43,25 @@ def test_a_cancelled_token_lets_nobody_in_and_who_came_by_it_stays() -> None:
     assert world.run(20.0, lambda: "cancelled" in tokens(peer))
     for host in (admin, peer):
         with pytest.raises(LocalError, match="cancelled"):
-            late.ask("join-mesh", token=led_to(host, token))
+            late.ask("join-mesh", token=only_via(host, token))
     assert admin.members("demo") == peer.members("demo") == {"host1": "alive", "host2": "alive"}
 
 
-def test_a_cancelled_token_cuts_nobody_off_whom_a_former_member_had_let_in() -> None:
+def test_a_cancelonly_viaken_spares_the_members_that_a_former_user_had_admitted() -> None:
     world = mesh_of(3)
-    admin, host, guest = world.hosts
+    admin, host, joiner = world.hosts
     host.ask("join-mesh", token=admin.ask("invite", mesh="demo", uses=3)["token"])
     row = tokens(admin)["valid"]
-    guest.ask("join-mesh", token=led_to(host, admin.ask("invite", mesh="demo")["token"]))
+    joiner.ask("join-mesh", token=only_via(host, admin.ask("invite", mesh="demo")["token"]))
     assert world.run(20.0, lambda: "host3" in admin.members("demo"))
     host.ask("leave-mesh", mesh="demo")
     admin.ask("cancel-token", mesh="demo", token=row["id"])
-    assert world.run(20.0, lambda: "cancelled" in tokens(guest))
+    assert world.run(20.0, lambda: "cancelled" in tokens(joiner))
     assert admin.members("demo") == {"host1": "alive", "host3": "alive"}
 
 
 @pytest.mark.parametrize("by_release_1", [False, True])
-def test_the_token_of_somebody_who_was_evicted_stays_void_if_the_same_happens_by_another(by_release_1: bool) -> None:
+def test_the_token_of_an_evicted_node_stays_void_after_a_second_eviction(by_release_1: bool) -> None:
     """This also holds for a node that joins later, and does not know how the evicted one had first joined."""
     world = mesh_of(4)
     admin, evicted, peer, late = world.hosts
@@ -80,7 +79,7 @@ def test_the_token_of_somebody_who_was_evicted_stays_void_if_the_same_happens_by
             world.run(5.0)
     peer.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
     with pytest.raises(LocalError, match="was evicted"):
-        late.ask("join-mesh", token=led_to(peer, stolen))
+        late.ask("join-mesh", token=only_via(peer, stolen))
     assert "valid" not in tokens(peer)
 
 
@@ -108,9 +107,8 @@ def test_unused_tokens_are_known_after_a_restart_and_forgotten_some_time_after_t
     assert world.run(5.0, lambda: tokens(admin).keys() == {"valid"})
 
 
-def test_nobody_comes_by_an_expired_token_whatever_date_a_member_writes() -> None:
-    world = UntracedWorld(5, 5, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
+def test_nobody_joins_with_an_expired_token_whatever_date_a_member_writes() -> None:
+    world = started_world(5, 5)
     admin, peer, early, late, other = world.hosts
     admin.ask("new-mesh", name="demo")
     peer.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
@@ -118,7 +116,7 @@ def test_nobody_comes_by_an_expired_token_whatever_date_a_member_writes() -> Non
     tokens = [admin.ask("invite", mesh="demo", uses=3, expires=100)["token"] for _ in range(2)]
     early.ask("join-mesh", token=tokens[0])
     world.run(20.0)
-    # A peer whose clock is behind, and that has not heard that the tokens have ended, acts like one that lies about the
+    # A peer whose clock is behind, and that does not know that the tokens have ended, acts like one that lies about the
     # date.
     sides = (admin, early), (peer, late, other)
     cut = {(one.name, another.name) for one, another in product(*sides)}
@@ -126,7 +124,7 @@ def test_nobody_comes_by_an_expired_token_whatever_date_a_member_writes() -> Non
     world.run(200.0)
     peer.runtime.wall_error = -180.0
     for host, token in zip((late, other), tokens, strict=True):
-        host.ask("join-mesh", token=led_to(peer, token))
+        host.ask("join-mesh", token=only_via(peer, token))
     assert {"host4", "host5"} <= peer.members("demo").keys()
     world.network.blocked = set()
     expected = dict.fromkeys(("host1", "host2", "host3"), "alive")
@@ -140,8 +138,8 @@ def test_a_token_is_used_up_although_the_node_has_left_that_had_used_it() -> Non
     world = UntracedWorld(5, 2)
     world.start()
     world.form()
-    admin, guest = world.hosts
-    guest.ask("leave-mesh", mesh="demo")
+    admin, joiner = world.hosts
+    joiner.ask("leave-mesh", mesh="demo")
     world.run(10.0)
     assert [row["state"] for row in admin.ask("list-tokens", mesh="demo")["tokens"]] == ["used up"]
 
@@ -149,10 +147,10 @@ def test_a_token_is_used_up_although_the_node_has_left_that_had_used_it() -> Non
 def test_an_admin_that_has_lost_its_database_ends_no_membership_by_an_expired_token() -> None:
     world = UntracedWorld(5, 3, heartbeat_interval=1.0, repair_interval=10.0)
     world.start()
-    admin, *guests = world.hosts
+    admin, *joiners = world.hosts
     admin.ask("new-mesh", name="demo")
     token = admin.ask("invite", mesh="demo", uses=5, expires=3600)["token"]
-    for host in guests:
+    for host in joiners:
         host.ask("join-mesh", token=token)
     world.run(5.0)
     for host in world.hosts:
@@ -162,7 +160,7 @@ def test_an_admin_that_has_lost_its_database_ends_no_membership_by_an_expired_to
         documents.clear()
     admin.start()
     world.run(900.0)
-    for host in guests:
+    for host in joiners:
         host.start()
     world.run(900.0)
     assert all(set(host.members("demo").values()) == {"alive"} for host in world.hosts)

@@ -9,7 +9,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.errors import LocalError
 from smeg.model.ipv4 import NONE
-from tests.local.worlds import UntracedWorld
+from tests.local.worlds import quick_mesh
 
 
 def addresses(host: Host) -> dict[str, str | None]:
@@ -26,9 +26,7 @@ def in_network(world: World, network: str) -> bool:
 
 
 def test_members_move_to_the_network_that_an_admin_chooses_and_keep_their_numbers() -> None:
-    world = UntracedWorld(17, 3, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
-    world.form()
+    world = quick_mesh(17, 3)
     admin, other, _ = world.hosts
     with pytest.raises(LocalError, match="not an admin"):
         other.ask("set-ipv4", mesh="demo", range="")

@@ -18,8 +18,8 @@ from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.core import Mesh
-from smeg.local.joining import AHEAD, LONGEST, Joining, JoinKeys, Stage
-from smeg.local.settings import Keys, MeshSettings, Origin
+from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, Joining, JoinKeys
+from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
 from smeg.model.round_trip import RoundTrip
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
@@ -28,15 +28,15 @@ from tests.builders import QUICK, WALL, MadeMesh, grant, secret
 
 MESH = MadeMesh("home")
 CURVE = x25519_public(secret("host curve"))
-KEYS = JoinKeys(node_key(secret("guest")), secret("guest wireguard"), secret("guest curve"))
+KEYS = JoinKeys(node_key(secret("joiner")), secret("joiner wireguard"), secret("joiner curve"))
 CONTACT = Contact(CURVE, (Endpoint("192.0.2.1", 51800),))
 INVITE = MESH.invite("again and again")
 TOKEN = write_token("home", MESH.admin, INVITE.document, INVITE.seed, (CONTACT,)).reveal().decode()
 
 
-def admitted_by(evicted: int, wall: int, unheard: int, says_why: bool = True) -> int:
+def admitted_by(evicted: int, wall: int, repeats: int, says_why: bool = True) -> int:
     """A node that was evicted under one serial joins again. Returns the serial with which it is admitted. The host
-    answers late: only after the node has repeated its request `unheard` times. A host of release 1 does not say which
+    answers late: only after the node has repeated its request `repeats` times. A host of release 1 does not say which
     eviction is the reason for its refusal."""
     verifier = Verifier()
     joining = Joining(read_token(TOKEN), KEYS, grant(), verifier, 0.0, wall)
@@ -48,37 +48,37 @@ def admitted_by(evicted: int, wall: int, unheard: int, says_why: bool = True) ->
             certificate = verifier.read(joining.certificate.raw)
             assert isinstance(certificate, NodeCertificate)
             asked.append(certificate.serial)
-        if len(asked) > unheard:
+        if len(asked) > repeats:
             for serial in asked:
                 if serial > evicted:
                     return serial
                 for answer in answers:
-                    joining.answer(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, answer), quarter / 4)
-                assert joining.stage is Stage.ASKING, joining.problem
+                    joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, answer), quarter / 4)
+                assert joining.problem is None
             asked.clear()
     raise AssertionError
 
 
-@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=12), st.integers(0, AHEAD[-2]))
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=12), st.integers(0, SERIAL_STEPS[-2]))
 def test_a_node_can_join_again_after_any_number_of_evictions(stays: list[tuple[int, int]], ahead: int) -> None:
     """This holds even for evictions within the same second, with a slow host, and if the node's clock was once ahead.
     The serials run ahead of the clock no further than necessary."""
     serial, wall = WALL + ahead, WALL
-    for seconds, unheard in stays:
+    for seconds, repeats in stays:
         wall += seconds
-        before, serial = serial, admitted_by(serial, wall, unheard)
+        before, serial = serial, admitted_by(serial, wall, repeats)
         assert serial == max(wall, before + 1)
 
 
 def test_a_host_that_does_not_say_by_what_it_refuses_is_asked_with_later_and_later_serials() -> None:
-    assert admitted_by(WALL, WALL, 0, says_why=False) == WALL + AHEAD[0]
-    assert admitted_by(WALL + 10**6, WALL, 0, says_why=False) == WALL + AHEAD[2]
+    assert admitted_by(WALL, WALL, 0, says_why=False) == WALL + SERIAL_STEPS[0]
+    assert admitted_by(WALL + 10**6, WALL, 0, says_why=False) == WALL + SERIAL_STEPS[2]
 
 
 def test_a_joiner_dials_while_its_device_is_made_and_remembers_whom_it_did_not_reach() -> None:
     token = read_token(TOKEN)
     stored = StoredMesh(MESH.id, "home", token.admin.root, "", 0, KEYS.wireguard, ())
-    keys, settings = Keys(secret("guest"), KEYS.curve), MeshSettings("guest", token.invite.grant.role, ())
+    keys, settings = Keys(secret("joiner"), KEYS.curve), MeshSettings("joiner", RoleSetting.PEER, ())
     core = Mesh(stored, Origin.JOINED, keys, settings, Verifier(), Random(1), bytes, lambda: WALL, token)
     assert core.begin(0.0) == [m.Dial(MESH.id, CURVE, CONTACT.endpoints)]
     assert core.handle(m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "connection refused"), 0.1) == []
@@ -94,7 +94,7 @@ def joining() -> Joining:
 
 
 def problem_of(joining: Joining) -> Problem:
-    assert joining.stage is Stage.FAILED
+    joining.poll(Schedule(0.0))
     assert joining.problem is not None
     return joining.problem
 
@@ -108,31 +108,32 @@ def test_on_a_slow_line_a_contact_has_time_for_the_handshake_and_the_answer(seco
     questions = [
         tenth / 10 for tenth in range(round(10 * (accepted_at + 6 * seconds))) if asked.poll(Schedule(tenth / 10))
     ]
-    assert asked.stage is Stage.ASKING
+    assert asked.problem is None
     assert len(questions) < 10, "a question that waits for a connection is not asked again and again"
-    for second in range(round(LONGEST) + 1):
+    for second in range(round(LONGEST_JOIN) + 1):
         asked.poll(Schedule(float(second)))
     assert problem_of(asked).code == "no-answer"
 
 
-def test_a_place_that_is_silent_is_tried_once_more_with_more_time_and_one_that_refuses_is_not() -> None:
-    place = CONTACT.endpoints[0]
+def test_an_endpoint_that_is_silent_is_tried_once_more_with_more_time_and_one_that_refuses_is_not() -> None:
+    endpoint = CONTACT.endpoints[0]
     silent, refused = joining(), joining()
-    silence = m.LinkFailed(MESH.id, CURVE, place, "unreachable", silent=True)
+    silence = m.LinkFailed(MESH.id, CURVE, endpoint, "unreachable", silent=True)
     silent.link_changed(silence, 2.0)
-    assert silent.stage is Stage.ASKING
+    silent.poll(Schedule(2.0))
+    assert silent.problem is None
     silent.link_changed(silence, 6.0)
     assert "unreachable" in problem_of(silent).message
-    refused.link_changed(m.LinkFailed(MESH.id, CURVE, place, "connection refused"), 0.1)
+    refused.link_changed(m.LinkFailed(MESH.id, CURVE, endpoint, "connection refused"), 0.1)
     assert "gossip port is open" in problem_of(refused).hint
     assert "another network" not in problem_of(refused).hint
 
 
 def test_a_joiner_that_tried_only_private_addresses_learns_how_to_join_from_another_network() -> None:
-    token, place = read_token(TOKEN), Endpoint("192.168.1.10", 51800)
-    token = replace(token, contacts=(replace(CONTACT, endpoints=(place,)),))
+    token, endpoint = read_token(TOKEN), Endpoint("192.168.1.10", 51800)
+    token = replace(token, contacts=(replace(CONTACT, endpoints=(endpoint,)),))
     asked = Joining(token, KEYS, grant(), Verifier(), 0.0, WALL)
-    asked.link_changed(m.LinkFailed(MESH.id, CURVE, place, "connection refused"), 0.1)
+    asked.link_changed(m.LinkFailed(MESH.id, CURVE, endpoint, "connection refused"), 0.1)
     assert "From another network, join by the code" in problem_of(asked).hint
 
 
@@ -145,7 +146,7 @@ def test_a_contact_that_refuses_connections_is_not_blamed_on_a_firewall() -> Non
 def test_a_refusal_cannot_write_on_the_joiners_terminal() -> None:
     joining = Joining(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
     evil = [b"bad\x1b[2J", b"\x1b]0;owned\x07 text\r\n", b"hint\x9b31m"]
-    joining.answer(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, pack(Word.REFUSED, evil)), 0.0)
+    joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, pack(Word.REFUSED, evil)), 0.0)
     problem = joining.problem
     assert problem is not None
     assert (problem.code + problem.message + problem.hint).isprintable()

@@ -6,7 +6,13 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import Host, World
-from tests.local.worlds import DAY, codes, days_left, days_pass, formed_mesh
+from tests.local.worlds import (
+    DAY,
+    codes,
+    days_left,
+    days_pass,
+    formed_mesh,
+)
 
 HOUR = 3600.0
 

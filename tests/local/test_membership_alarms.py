@@ -3,37 +3,48 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.local.membership_alarms import MembershipAlarms
-from tests.builders import DAY, WALL
+from smeg.documents.records import OwnRecord
+from smeg.local.membership_alarms import ENDING, MembershipAlarms, expiry_warning
+from smeg.local.record import OwnRecordWriter
+from smeg.schedule import Schedule
+from tests.builders import DAY, WALL, MadeMesh, NodeLedger
+from tests.local.worlds import context_of
 
 
-def warnings(left: int, time_limited: bool = False, outdated: tuple[str, ...] = ()) -> list[str]:
-    """The message and hint of each warning, this many days before the certificate ends."""
-    alarms = MembershipAlarms("id", "home").warn(WALL + left * DAY, time_limited, outdated, WALL)
-    return [f"{alarm.problem.message} {alarm.problem.hint}" for alarm in alarms if isinstance(alarm, m.Alarm)]
+def warning(days_left: int, time_limited: bool = False, outdated: tuple[str, ...] = ()) -> str:
+    problem = expiry_warning("home", WALL + days_left * DAY, WALL, time_limited=time_limited, outdated=outdated)
+    return f"{problem.message} {problem.hint}"
 
 
-def test_members_of_older_releases_are_named_which_lose_the_others() -> None:
-    assert warnings(31, outdated=("tokyo",)) == []
-    (one,) = warnings(29, outdated=("tokyo", "lima"))
-    assert "upgrade smeg-node on lima, tokyo" in one
-    (many,) = warnings(-400, outdated=tuple(f"n{number}" for number in range(9)))
+def test_the_warning_names_the_members_of_older_releases() -> None:
+    assert "upgrade smeg-node on lima, tokyo" in warning(29, outdated=("tokyo", "lima"))
+    many = warning(-400, outdated=tuple(f"n{number}" for number in range(9)))
     assert "and 4 more" in many
     assert "ended on" in many
 
 
 def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None:
-    assert "membership of home ends on" in warnings(5, time_limited=True)[0]
-    assert "members stay" in warnings(5)[0]
+    assert "membership of home ends on" in warning(5, time_limited=True)
+    assert "members stay" in warning(5)
 
 
-def test_each_warning_is_given_once_and_taken_back() -> None:
-    alarms = MembershipAlarms("id", "home")
-    assert len(alarms.warn(WALL + DAY, False, (), WALL)) == 1
-    assert alarms.warn(WALL + DAY, False, (), WALL + 60) == []
-    assert alarms.warn(WALL + 300 * DAY, False, (), WALL) == [m.AlarmOver("id", "membership-ending")]
-    alarms.warn(WALL + DAY, True, (), WALL)
-    alarms.set_verdict("expired")
-    ended, problem = alarms.alarms()
-    assert ended == m.AlarmOver("id", "membership-ending")
-    assert isinstance(problem, m.Alarm)
+def test_the_warning_is_raised_once_and_ends_with_a_renewal_or_with_the_membership() -> None:
+    mesh = MadeMesh("alarms")
+    node, ledger = mesh.founder(), NodeLedger(mesh.id)
+    ledger.take(node.documents())
+    context, certified = context_of(mesh, node), ledger.members[node.key].certified
+    context.publishing.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)
+    alarms = MembershipAlarms(context)
+
+    def reported(days_left: int, verdict: str = "member") -> list[str]:
+        context.wall = lambda: certified.expires - days_left * DAY
+        alarms.update(m.MembersChanged(mesh.id, 1, ledger.members, {}, verdict), 0.0)
+        out = alarms.report_verdict() + alarms.act(Schedule(0.0))
+        return [each.problem.code if isinstance(each, m.Alarm) else f"{each.code} is over" for each in out]
+
+    assert reported(31) == []
+    assert reported(29) == [ENDING]
+    assert reported(28) == []
+    assert reported(300) == [f"{ENDING} is over"]
+    assert reported(1) == [ENDING]
+    assert reported(0, "expired") == ["membership-expired", f"{ENDING} is over"]

@@ -12,14 +12,7 @@ from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
 from smeg.rules.reading import Rules
 from smeg.rules.signed_rules import rules_in
-from tests.local.worlds import UntracedWorld
-
-
-def made(seed: int, hosts: int) -> World:
-    world = UntracedWorld(seed, hosts, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
-    world.form()
-    return world
+from tests.local.worlds import quick_mesh
 
 
 def apply(admin: Host, text: str, **more: object) -> int:
@@ -39,7 +32,7 @@ def agree(world: World, text: str | None, *hosts: Host) -> bool:
 
 
 def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() -> None:
-    world = made(38, 3)
+    world = quick_mesh(38, 3)
     admin, second, _ = world.hosts
     with pytest.raises(LocalError, match="not an admin"):
         apply(second, "allow: []")
@@ -61,7 +54,7 @@ def test_only_an_admin_signs_rules_and_nobody_overwrites_newer_ones_unnoticed() 
 
 
 def test_rules_on_trial_give_way_to_the_former_ones_unless_they_are_confirmed() -> None:
-    world = made(39, 2)
+    world = quick_mesh(39, 2)
     admin, _ = world.hosts
     apply(admin, "allow: [{from: all}]")
     apply(admin, "allow: []", trial=60)
@@ -79,8 +72,19 @@ def test_rules_on_trial_give_way_to_the_former_ones_unless_they_are_confirmed() 
     assert agree(world, "allow: []")
 
 
+def test_a_trial_that_ends_while_the_disk_is_full_is_undone_when_there_is_room() -> None:
+    world = quick_mesh(39, 2)
+    admin, _ = world.hosts
+    apply(admin, "allow: [{from: all}]")
+    apply(admin, "allow: []", trial=5)
+    admin.disk.is_full = True
+    world.run(10.0)
+    admin.disk.is_full = False
+    assert agree(world, "allow: [{from: all}]")
+
+
 def test_another_admin_ends_a_trial_if_the_first_one_is_off() -> None:
-    world = made(43, 3)
+    world = quick_mesh(43, 3)
     admin, second, _ = world.hosts
     admin.ask("admin-add", mesh="demo", node="host2")
     world.run(5.0)
@@ -100,7 +104,7 @@ def test_another_admin_ends_a_trial_if_the_first_one_is_off() -> None:
 
 
 def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
-    world = made(40, 4)
+    world = quick_mesh(40, 4)
     admin, second, *others = world.hosts
     admin.ask("admin-add", mesh="demo", node="host2")
     world.run(5.0)
@@ -117,7 +121,7 @@ def test_both_parts_of_a_divided_mesh_end_with_the_same_rules() -> None:
 
 
 def test_a_newcomer_has_the_rules_before_it_knows_any_member() -> None:
-    world = made(44, 3)
+    world = quick_mesh(44, 3)
     admin, second, newcomer = world.hosts
     admin.ask("admin-add", mesh="demo", node="host2")
     newcomer.ask("leave-mesh", mesh="demo")
@@ -131,20 +135,20 @@ def test_a_newcomer_has_the_rules_before_it_knows_any_member() -> None:
 
 
 def test_tags_are_given_and_taken_away_at_once() -> None:
-    world = made(42, 3)
+    world = quick_mesh(42, 3)
     admin, other, late = world.hosts
     late.ask("leave-mesh", mesh="demo")
-    late.ask("join-mesh", token=admin.ask("invite", mesh="demo", tags=["guest"])["token"])
+    late.ask("join-mesh", token=admin.ask("invite", mesh="demo", tags=["visitor"])["token"])
 
     def tags() -> dict[str, list[str]]:
         rows = other.dashboard.members("demo")["members"]
         return {row["name"]: row["tags"] for row in rows if "tags" in row}
 
-    assert world.run(30.0, lambda: tags() == {"host3": ["guest"]})
+    assert world.run(30.0, lambda: tags() == {"host3": ["visitor"]})
     late.kill()
-    assert admin.ask("grant", mesh="demo", node="host3", tags=["server"])["tags"] == ["guest", "server"]
-    assert world.run(5.0, lambda: tags() == {"host3": ["guest", "server"]})
-    admin.ask("grant", mesh="demo", node="host3", tags=["guest"], revoke=True)
+    assert admin.ask("grant", mesh="demo", node="host3", tags=["server"])["tags"] == ["server", "visitor"]
+    assert world.run(5.0, lambda: tags() == {"host3": ["server", "visitor"]})
+    admin.ask("grant", mesh="demo", node="host3", tags=["visitor"], revoke=True)
     assert world.run(5.0, lambda: tags() == {"host3": ["server"]})
     with pytest.raises(LocalError, match="not an admin"):
         other.ask("grant", mesh="demo", node="host2", tags=["server"])
@@ -152,8 +156,8 @@ def test_tags_are_given_and_taken_away_at_once() -> None:
     world.run(10.0)
     admin.ask("evict", mesh="demo", node="host3")
     assert world.run(30.0, lambda: not late.dashboard.list_meshes()["meshes"])
-    late.ask("join-mesh", token=admin.ask("invite", mesh="demo", tags=["guest"])["token"])
-    assert world.run(30.0, lambda: tags() == {"host3": ["guest"]})
+    late.ask("join-mesh", token=admin.ask("invite", mesh="demo", tags=["visitor"])["token"])
+    assert world.run(30.0, lambda: tags() == {"host3": ["visitor"]})
 
 
 def test_rules_that_cannot_be_read_allow_nothing() -> None:

@@ -16,7 +16,7 @@ from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import read
 from smeg.local import annexes as own_annexes
-from smeg.local.annexes import AFTER_CONFLICT, APART, MAX_WITHDRAWN, MOST, AnnexWriter, OwnAnnexes
+from smeg.local.annexes import AFTER_CONFLICT, MAX_WITH_BODY, MAX_WITHDRAWN, MIN_INTERVAL, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
 from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
@@ -59,7 +59,7 @@ class Author:
         self.write_record()
         self.record.adapt_to_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
         self.write_record()
-        self.own.merge_known(self.elsewhere.sorted_annexes(NODE.key))
+        self.own.merge(self.elsewhere.sorted_annexes(NODE.key))
         self.disk += self.elsewhere.sorted_annexes(NODE.key)
 
     def write_record(self) -> None:
@@ -109,7 +109,7 @@ def test_the_wanted_annexes_survive_restarts_lost_disks_and_floors(
                 case dict():
                     author.want(event)
                     assert author.bodies == event
-                    assert author.want(event) == [], "said once"
+                    assert author.want(event) == [], "nothing is signed twice"
         author.write_record()
     wanted = [event for event in events if isinstance(event, dict)]
     assert author.bodies == (wanted[-1] if wanted else {})
@@ -124,7 +124,7 @@ def test_only_what_differs_is_written() -> None:
     assert [(annex.label, annex.body) for annex in written] == [("c", b""), ("b", b"changed"), ("d", b"4")]
 
 
-def test_many_withdrawals_raise_the_floor_and_leave_nothing_but_what_stands() -> None:
+def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body() -> None:
     author = Author()
     for number in range(MAX_WITHDRAWN):
         author.want({"stays": b"1", f"label {number}": b"1"})
@@ -141,15 +141,15 @@ def test_many_withdrawals_raise_the_floor_and_leave_nothing_but_what_stands() ->
     assert author.want({"stays": b"1"}) == []
 
 
-def test_all_that_stands_may_change_at_once() -> None:
+def test_all_annexes_may_change_at_once() -> None:
     author = Author()
     for generation in range(3):
-        wanted = {f"{generation}/{number}": b"said" for number in range(MOST)}
+        wanted = {f"{generation}/{number}": b"body" for number in range(MAX_WITH_BODY)}
         author.want(wanted)
         assert author.bodies == wanted
         assert len(author.elsewhere.sorted_annexes(NODE.key)) <= MAX_ANNEXES
     author.write_record()
-    assert len(author.elsewhere.sorted_annexes(NODE.key)) == MOST
+    assert len(author.elsewhere.sorted_annexes(NODE.key)) == MAX_WITH_BODY
 
 
 def test_an_oversized_annex_is_reported_once_and_withdrawn_and_the_rest_is_published() -> None:
@@ -170,7 +170,7 @@ ADVERTISED = m.AdvertisementsChanged(
 NOTHING = m.AdvertisementsChanged(MESH.id, 2, {}, {})
 
 
-def known(*annexes: Annex) -> m.AnnexesChanged:
+def replica_with(*annexes: Annex) -> m.AnnexesChanged:
     return m.AnnexesChanged(MESH.id, 1, {NODE.key: {annex.label: annex for annex in annexes}})
 
 
@@ -195,38 +195,36 @@ OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
 
 def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
     made, _ = advertisements(OLD)
-    made.update(known(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
-    assert made.due() is None
-    assert made.revise(1000.0) == ()
+    made.adapt_to_replica(replica_with(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
+    assert made.next_revision_at() is None
 
 
 def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> None:
     made, record = advertisements(OLD)
-    made.update(ADVERTISED, 0.5)
-    assert made.due() == AFTER_START
-    assert made.revise(AFTER_START - 0.1) == ()
+    made.set_advertisements(ADVERTISED)
+    assert made.next_revision_at() == AFTER_START
     assert labels(made.revise(AFTER_START)) == {OLD.label: False, f"offer:{PREFIX}": True}
     assert record.counter == OLD.counter + 2
-    assert made.due() is None
+    assert made.next_revision_at() is None
 
 
 def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
-    made.update(ADVERTISED, 5.0)
+    made.set_advertisements(ADVERTISED)
+    assert made.next_revision_at() == 5.0
     assert labels(made.revise(5.0)) == {f"offer:{PREFIX}": True}
-    made.update(NOTHING, 5.01)
-    assert made.due() == pytest.approx(5.0 + APART)
-    assert made.revise(5.05) == ()
-    assert labels(made.revise(5.0 + APART)) == {f"offer:{PREFIX}": False}
+    made.set_advertisements(NOTHING)
+    assert made.next_revision_at() == pytest.approx(5.0 + MIN_INTERVAL)
+    assert labels(made.revise(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
 
 
 def test_an_unchanged_offer_is_not_published_again() -> None:
     made, _ = advertisements()
-    made.update(ADVERTISED, 0.0)
+    made.set_advertisements(ADVERTISED)
     documents = made.revise(0.0)
-    made.update(known(*(read_annex(read(raw)) for raw in documents)), 0.1)
-    assert made.due() is None
-    made.update(ADVERTISED, 1.0)
+    made.adapt_to_replica(replica_with(*(read_annex(read(raw)) for raw in documents)), 0.1)
+    assert made.next_revision_at() is None
+    made.set_advertisements(ADVERTISED)
     assert made.revise(1.0) == ()
 
 
@@ -235,12 +233,13 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     made = OwnAnnexes(MESH.id, NODE.key, NODE.identity)
     record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), CERTIFIED)
     if early:
-        made.update(known(OLD), 0.0)
+        made.adapt_to_replica(replica_with(OLD), 0.0)
     made.begin(record, (), 0.0)
-    made.update(ADVERTISED, 0.0)
-    made.revise(0.0)
-    made.update(known(OLD), 1.0)
-    assert made.due() == (AFTER_START if early else 1.0 + AFTER_CONFLICT)
+    made.set_advertisements(ADVERTISED)
+    if not early:
+        made.revise(0.0)
+    made.adapt_to_replica(replica_with(OLD), 1.0)
+    assert made.next_revision_at() == (AFTER_START if early else 1.0 + AFTER_CONFLICT)
     withdrawn = labels(made.revise(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter
@@ -248,30 +247,29 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
 
 def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made, _ = advertisements()
-    made.update(
-        m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)}), 0.0
+    made.set_advertisements(
+        m.AdvertisementsChanged(MESH.id, 1, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
     )
     assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
     assert alarm_codes(made) == ["annex-too-large"]
     assert made.alarms() == []
 
 
-def test_more_than_there_is_room_for_is_said_once_and_the_rest_is_published() -> None:
+def test_more_than_there_is_room_for_is_reported_once_and_the_rest_is_published() -> None:
     made, _ = advertisements()
-    behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MOST + 5]
+    behind = list(IPv6Network("2001:db8::/32").subnets(new_prefix=43))[: MAX_WITH_BODY + 5]
     paths = (AdvertisedRoute((Hop("", NODE.key, 0, 3),)),)
     codes: list[str] = []
     for turn in (0, 1):
-        made.update(
+        made.set_advertisements(
             m.AdvertisementsChanged(
                 MESH.id, 3 + turn, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}
             ),
-            turn,
         )
         published = labels(made.revise(float(turn)))
         codes += alarm_codes(made)
-        assert turn or 0 < len(published) <= MOST
+        assert turn or 0 < len(published) <= MAX_WITH_BODY
     assert codes == ["too-many-offers"]
-    made.update(ADVERTISED, 2.0)
+    made.set_advertisements(ADVERTISED)
     made.revise(2.0)
     assert alarm_codes(made) == ["too-many-offers is over"]

@@ -14,7 +14,7 @@ from smeg.local.relay import OwnRelay
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh, Node, NodeLedger, grant, older, record_of
 
-MESH = MadeMesh("own carrier")
+MESH = MadeMesh("own relay")
 PEERS = [MESH.founder(f"peer {number}") for number in range(4)]
 CLIENT, NEIGHBOUR = (
     MESH.joined(label, MESH.invite(label), PEERS[0], given=grant(Role.CLIENT)) for label in ("client", "neighbour")
@@ -24,15 +24,15 @@ CLIENT, NEIGHBOUR = (
 class Own:
     """A node's own record, and the `OwnRelay` that keeps it up to date."""
 
-    def __init__(self, node: Node, said: OwnRecord | None = None) -> None:
+    def __init__(self, node: Node, on_disk: OwnRecord | None = None) -> None:
         ledger = NodeLedger(MESH.id)
         for each in (*PEERS, CLIENT, NEIGHBOUR):
             ledger.take(each.documents())
         self.members = ledger.members
         self.best = self.members.rings.favourites(node.key)
         self.writer = OwnRecordWriter(MESH.id, node.identity, OwnRecord("x"), self.members[node.key].certified)
-        if said is not None:
-            self.writer.resume(record_of(node.record(3, said)))
+        if on_disk is not None:
+            self.writer.resume(record_of(node.record(3, on_disk)))
         self.relay = OwnRelay(node.key)
         self.relay.update(m.MembersChanged(MESH.id, 1, self.members))
 
@@ -53,9 +53,9 @@ class Own:
         """Set the members with which the node has direct tunnels, beside its relay."""
         self.relay.update(m.PathsChanged(MESH.id, 1, {key: key for key in keys}))
 
-    def says(self, now: float) -> tuple[NodeKey, ...]:
+    def via(self, now: float) -> tuple[NodeKey, ...]:
         self.schedule = Schedule(now)
-        self.relay.settle(self.writer, self.schedule)
+        self.relay.update_record(self.writer, self.schedule)
         return self.writer.wanted.via
 
     def publish(self) -> None:
@@ -65,84 +65,84 @@ class Own:
 def test_a_peer_names_nobody() -> None:
     own = Own(PEERS[0])
     own.routes(PEERS[1].key)
-    assert own.says(0.0) == ()
+    assert own.via(0.0) == ()
     assert own.schedule.deadline is None
 
 
-def test_a_client_names_its_carrier_and_says_at_once_when_that_has_news() -> None:
+def test_a_client_names_its_relay_and_publishes_another_one_immediately() -> None:
     own = Own(CLIENT)
-    assert own.says(0.0) == own.best[:1]
+    assert own.via(0.0) == own.best[:1]
     assert own.writer.has_news()
-    assert not own.writer.has_changed_relay(), "nobody has been told of another"
+    assert not own.writer.has_changed_relay(), "no record has named another"
     own.publish()
     own.dies(own.best[0])
-    assert own.says(1.0) == own.best[1:]
+    assert own.via(1.0) == own.best[1:]
     assert own.writer.has_changed_relay()
     own.publish()
     assert not own.writer.has_changed_relay()
     own.dies()
-    assert own.says(2.0) == own.best[1:]
+    assert own.via(2.0) == own.best[1:]
     assert own.schedule.deadline == 2.0 + RETURN_AFTER
-    assert own.says(2.0 + RETURN_AFTER) == own.best[:1]
+    assert own.via(2.0 + RETURN_AFTER) == own.best[:1]
 
 
 def test_a_relay_whose_daemon_is_down_keeps_its_clients_but_gets_no_new_ones() -> None:
     own = Own(CLIENT)
     own.dies(down=own.best[:1])
-    assert own.says(0.0) == own.best[1:]
+    assert own.via(0.0) == own.best[1:]
 
     own = Own(CLIENT)
-    assert own.says(0.0) == own.best[:1]
+    assert own.via(0.0) == own.best[:1]
     own.dies(down=own.best[:1])
-    assert own.says(1.0) == own.best[:1]
+    assert own.via(1.0) == own.best[:1]
     own.dies(own.best[0], down=own.best[1:])
-    (third,) = own.says(2.0)
+    (third,) = own.via(2.0)
     assert third not in own.best
     own = Own(CLIENT)
     own.dies(down=tuple(peer.key for peer in PEERS))
-    assert own.says(0.0) == own.best[:1], "better than nobody"
+    assert own.via(0.0) == own.best[:1], "better than nobody"
 
 
 def test_a_client_whose_peers_are_all_dead_waits_for_nothing() -> None:
     """A deadline that has passed would keep a processor busy until a peer is back."""
     own = Own(CLIENT)
-    relay = own.says(0.0)
+    relay = own.via(0.0)
     own.relay.update(m.TunnelsSeen(MESH.id, 1, dict.fromkeys(peer.key for peer in PEERS)))
-    own.says(1.0)
+    own.via(1.0)
     assert own.schedule.deadline is not None
     own.dies(*(peer.key for peer in PEERS))
-    assert own.says(100.0) == relay
+    assert own.via(100.0) == relay
     assert own.schedule.deadline is None
 
 
-def test_peers_through_which_routes_lead_are_named_after_the_carrier_and_need_no_haste() -> None:
+def test_peers_through_which_routes_lead_are_named_after_the_relay_and_are_not_urgent() -> None:
     own = Own(CLIENT)
-    own.says(0.0)
+    own.via(0.0)
     own.publish()
     own.routes(*(peer.key for peer in PEERS), NEIGHBOUR.key, CLIENT.key)
     others = sorted({peer.key for peer in PEERS} - {own.best[0]})
-    assert own.says(1.0) == (own.best[0], *others)
+    assert own.via(1.0) == (own.best[0], *others)
     assert own.writer.has_news()
     assert not own.writer.has_changed_relay()
 
 
 def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_routes_and_tunnels() -> None:
     third = next(peer.key for peer in PEERS if peer.key not in Own(CLIENT).best)
-    said = OwnRecord("x", via=(third, PEERS[0].key if PEERS[0].key != third else PEERS[1].key))
-    own = Own(CLIENT, said)
-    assert own.says(0.0) == said.via
+    on_disk = OwnRecord("x", via=(third, PEERS[0].key if PEERS[0].key != third else PEERS[1].key))
+    own = Own(CLIENT, on_disk)
+    assert own.via(0.0) == on_disk.via
     assert not own.writer.has_news()
     own.routes()
-    assert own.says(1.0) == said.via
-    own.agrees(said.via[1])
-    assert own.says(2.0) == said.via[:1]
+    assert own.via(1.0) == on_disk.via
+    own.agrees(on_disk.via[1])
+    assert own.via(2.0) == on_disk.via[:1]
     own.has_older_neighbours()
-    assert own.says(3.0) == said.via
+    assert own.via(3.0) == on_disk.via
     own.agrees()
-    assert own.says(4.0) == said.via[:1]
+    assert own.via(4.0) == on_disk.via[:1]
 
 
-def test_a_node_that_is_a_peer_by_now_names_no_carrier_any_more() -> None:
+def test_a_node_that_is_a_peer_by_now_names_no_relay_any_more() -> None:
     own = Own(PEERS[0], OwnRecord("x", via=(PEERS[1].key,)))
     assert own.writer.wanted.via == ()
     assert own.writer.has_news()

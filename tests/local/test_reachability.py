@@ -14,23 +14,25 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.local.dial_backs import AT_ONCE, DialBacks
+from smeg.local.dial_backs import BURST, DialBacks
+from smeg.local.own_role import OwnRole
 from smeg.local.reachability import (
     LONGEST_HOLD,
     LONGEST_INTERVAL,
     RETRIES,
     STAND_IN_AFTER,
-    Dialability,
+    Hysteresis,
+    Outcome,
     Reachability,
-    missing_protocols,
-    outcome,
+    majority_outcome,
 )
 from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
-from tests.builders import QUICK, MadeMesh, NodeLedger
+from tests.builders import QUICK, MadeMesh, NodeLedger, grant, record_of
+from tests.local.worlds import context_of
 
 HOUR = 3600.0
 MESH = MadeMesh("reached")
@@ -42,28 +44,28 @@ ANSWERS = st.builds(m.DialBackResult, st.booleans(), st.booleans(), st.booleans(
 @given(st.lists(ANSWERS, max_size=5))
 def test_neighbours_count_only_where_nobody_from_outside_was_asked(answers: list[m.DialBackResult]) -> None:
     outside = [answer for answer in answers if answer.outside]
-    assert outcome(answers) == outcome(outside or answers)
-    if all(map(missing_protocols, outside)) and outside:
-        assert outcome(answers)
+    assert majority_outcome(answers) == majority_outcome(outside or answers)
+    if outside and not any(answer.tcp and answer.udp for answer in outside):
+        assert majority_outcome(answers) not in (None, Outcome.DIALLABLE)
     if not answers:
-        assert outcome(answers) is None
+        assert majority_outcome(answers) is None
 
 
 @QUICK
-@given(st.lists(st.sampled_from(["", "udp", "tcp+udp", None]), max_size=200), st.sampled_from(["", "tcp"]))
-def test_the_role_changes_seldom_and_converges_for_any_test_results(said: list[str | None], truth: str) -> None:
-    dialability, now, changes = Dialability(), 0.0, []
-    for found in said:
-        before = dialability.reason
-        wait = dialability.judge(found, now)
-        changes += [now] if bool(dialability.reason) != bool(before) else []
+@given(st.lists(st.sampled_from([*Outcome, None]), max_size=200), st.sampled_from(Outcome))
+def test_the_role_changes_seldom_and_converges_for_any_outcomes(rounds: list[Outcome | None], truth: Outcome) -> None:
+    hysteresis, now, changes = Hysteresis(), 0.0, []
+    for outcome in rounds:
+        before = hysteresis.accepted
+        wait = hysteresis.count_round(outcome, now)
+        changes += [now] if hysteresis.accepted is not before else []
         assert 0 < wait <= LONGEST_HOLD
         now += wait
     assert all(len([at for at in changes if start <= at < start + HOUR]) <= 8 for start in changes)
     until = now + LONGEST_HOLD + 3 * LONGEST_INTERVAL
     while now < until:
-        now += dialability.judge(truth, now)
-    assert dialability.reason == truth or (truth and dialability.reason)
+        now += hysteresis.count_round(truth, now)
+    assert (hysteresis.accepted is Outcome.DIALLABLE) == (truth is Outcome.DIALLABLE)
 
 
 def members(*nodes: object) -> m.MembersChanged:
@@ -81,7 +83,7 @@ class Wire:
         self.now = 0.0
         self.dial = dial
         self.asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
-        self.asker.active = True
+        self.asker.enabled = True
         self.others = {node.key: DialBacks(MESH.id) for node in NODES[1:]}
         self.expected: tuple[bytes, ...] = ()
         self.dialled = 0
@@ -102,7 +104,7 @@ class Wire:
         at: float | None = self.now
         while at is not None and at <= until:
             self.now = max(self.now, at)
-            out, at = act_until_settled(self.asker.poll, self.now)
+            out, at = act_until_settled(self.asker.act, self.now)
             self.pass_on(out)
             # The answers have come at once.
             at = self.now if out else at
@@ -126,20 +128,20 @@ class Wire:
                 for answer in self.others[message.to].report_result(found):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
-                    self.asker.answered(back, self.now)
+                    self.asker.add_answer(back, self.now)
 
 
 def test_an_unreachable_node_becomes_a_client_in_seconds_and_then_tests_seldom() -> None:
     wire = Wire(lambda _: m.DialBackResult(True, False, True))
     wire.know(members(*NODES))
     wire.run(5)
-    assert wire.asker.reason == "udp"
+    assert wire.asker.outcome is Outcome.NO_UDP
     assert wire.expected == ()
     wire.run(24 * HOUR)
     assert wire.dialled < 24 * HOUR / LONGEST_INTERVAL * 3 + 30
     wire.dial = lambda _: m.DialBackResult(True, True, True)
     wire.run(2 * LONGEST_INTERVAL)
-    assert wire.asker.reason == ""
+    assert wire.asker.outcome is Outcome.DIALLABLE
 
 
 @pytest.mark.parametrize("late_rounds", [(1,), (2,), (2, 4), (1, 2, 3), (1, 3, 4, 5), (2, 3, 4)])
@@ -149,7 +151,7 @@ def test_after_a_reload_a_client_soon_becomes_a_peer_although_one_of_two_testers
     wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(*NODES[:3]))
     wire.run(HOUR)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
     rounds_before = wire.dialled // 2
 
     def dial(attempt: m.DialBack) -> m.DialBackResult:
@@ -157,9 +159,9 @@ def test_after_a_reload_a_client_soon_becomes_a_peer_although_one_of_two_testers
         return m.DialBackResult(True, not is_late, True)
 
     wire.dial = dial
-    wire.asker.moved(wire.now)
+    wire.asker.endpoints_changed(wire.now)
     wire.run(30)
-    assert wire.asker.reason == ""
+    assert wire.asker.outcome is Outcome.DIALLABLE
 
 
 def test_inconclusive_rounds_are_repeated_only_a_few_times() -> None:
@@ -167,7 +169,7 @@ def test_inconclusive_rounds_are_repeated_only_a_few_times() -> None:
     wire.know(members(*NODES[:2]))
     wire.run(HOUR)
     before = wire.dialled
-    wire.asker.moved(wire.now)
+    wire.asker.endpoints_changed(wire.now)
     wire.run(HOUR)
     assert wire.dialled - before == before + RETRIES
 
@@ -176,22 +178,22 @@ def test_a_founder_is_a_peer_and_nobody_is_asked() -> None:
     wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(NODES[0]))
     wire.run(HOUR)
-    assert (wire.asker.reason, wire.dialled) == ("", 0)
+    assert (wire.asker.outcome, wire.dialled) == (Outcome.DIALLABLE, 0)
 
 
 def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
     wire = Wire(lambda _: m.DialBackResult(False, False, True))
     wire.know(members(*NODES[:2]))
     wire.run(10)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
     wire.lose(NODES[1].key)
     wire.run(STAND_IN_AFTER - 1)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
     wire.run(2)
-    assert wire.asker.reason == ""
+    assert wire.asker.outcome is Outcome.DIALLABLE
     asked = wire.dialled
     wire.lose()
-    assert (wire.asker.reason, wire.dialled) == ("tcp+udp", asked)
+    assert (wire.asker.outcome, wire.dialled) == (Outcome.NEITHER, asked)
 
 
 def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
@@ -199,23 +201,22 @@ def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
     wire = Wire(lambda attempt: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES))
     wire.run(2 * LONGEST_INTERVAL)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
     wire.lose(outside)
     wire.run(HOUR)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
 
 
-@QUICK
-@given(st.integers(1, 3))
+@pytest.mark.parametrize("neighbours", [1, 2, 3])
 def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(neighbours: int) -> None:
     outside = NODES[4].key
     wire = Wire(lambda attempt: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.know(members(*NODES[: neighbours + 1]))
     wire.run(HOUR)
-    assert wire.asker.reason == ""
+    assert wire.asker.outcome is Outcome.DIALLABLE
     wire.know(members(*NODES[: neighbours + 1], NODES[4]))
     wire.run(5)
-    assert wire.asker.reason == "tcp+udp"
+    assert wire.asker.outcome is Outcome.NEITHER
 
 
 def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_the_address_of_the_nat() -> None:
@@ -223,24 +224,24 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
     wire = Wire(lambda _: m.DialBackResult(True, True, True, outer))
     wire.know(members(*NODES))
     wire.run(5)
-    assert (wire.asker.reason, wire.asker.address) == ("", outer)
+    assert (wire.asker.outcome, wire.asker.nat_address) == (Outcome.DIALLABLE, outer)
     # Two of three members are in the router's own network, and reach the node at an address of that network.
     neighbour = m.DialBackResult(True, True, True, "192.168.1.9")
     wire.dial = lambda _: neighbour if wire.dialled % 3 else m.DialBackResult(True, True, True, outer)
     wire.run(2 * LONGEST_INTERVAL)
-    assert wire.asker.address == outer
+    assert wire.asker.nat_address == outer
     # The provider changes the router's address from time to time.
     wire.dial = lambda _: m.DialBackResult(True, True, True, moved)
     wire.run(2 * LONGEST_INTERVAL)
-    assert wire.asker.address == moved
+    assert wire.asker.nat_address == moved
     # The members that are asked cannot tell. The node may still be where its record says.
     wire.dial = lambda _: None
     wire.run(2 * LONGEST_INTERVAL)
-    assert wire.asker.address == ""
+    assert wire.asker.nat_address is None
 
 
 @pytest.mark.parametrize(
-    ("own", "translated", "first"),
+    ("own", "nat_address", "first"),
     [
         (["10.0.0.5"], "203.0.113.7", "203.0.113.7"),
         (["10.0.0.5", "2620:fe::9"], "203.0.113.7", "203.0.113.7"),
@@ -252,14 +253,15 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
     ],
 )
 def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_one(
-    own: list[str], translated: str, first: str
+    own: list[str], nat_address: str, first: str
 ) -> None:
-    settings = MeshSettings(
-        "one", RoleSetting.AUTO, tuple(Endpoint(host, 51800) for host in own), translated=translated
-    )
-    said = settings.own_record(Role.PEER, 51820)
-    assert (said.gossip[0], said.wireguard[0]) == (Endpoint(first, 51800), Endpoint(first, 51820))
-    assert {place.host for place in said.gossip} == {*own, first}
+    settings = MeshSettings("one", RoleSetting.AUTO, tuple(Endpoint(host, 51800) for host in own))
+    role = OwnRole(context_of(MESH, NODES[0]), settings)
+    role.update(m.DeviceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
+    role.resume(record_of(NODES[0].record(1, OwnRecord("one", (Endpoint(nat_address, 51800),)))))
+    contents = role.record_contents(Role.PEER)
+    assert (contents.gossip[0], contents.wireguard[0]) == (Endpoint(first, 51800), Endpoint(first, 51820))
+    assert {endpoint.host for endpoint in contents.gossip} == {*own, first}
 
 
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
@@ -267,11 +269,11 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     backs.update(members(*NODES))
     wire = Wire(lambda _: m.DialBackResult(True, True, True))
     wire.know(members(*NODES))
-    (_, question, *_) = [*wire.asker.poll(Schedule(1.0))]
+    (_, question, *_) = [*wire.asker.act(Schedule(1.0))]
     assert isinstance(question, m.SendMember)
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
     attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, 1.0)]
-    assert len(attempts) == AT_ONCE
+    assert len(attempts) == BURST
     ledger = NodeLedger(MESH.id)
     ledger.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
     backs.update(m.MembersChanged(MESH.id, 2, Members.of(ledger.members)))
@@ -285,28 +287,28 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
     """Release 2 gives up after two seconds."""
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
-    asker.active = True
+    asker.enabled = True
     asker.update(m.LinesMeasured(MESH.id, 1, {}, {}, slow), 0.0)
     asker.update(members(*NODES), 0.0)
     now = 0.0
     for _ in range(8):
-        asked, at = act_until_settled(asker.poll, now)
+        asked, at = act_until_settled(asker.act, now)
         assert at is not None
         for message in asked:
             if isinstance(message, m.SendMember):
                 number = unpack(message.payload)[1][0]
                 answer = pack(Word.TRIED, [number, bytes((False, True, True))])
                 received = m.Received(MESH.id, message.channel, message.to, b"", answer, "192.0.2.1", slow)
-                asker.answered(received, now + waited)
+                asker.add_answer(received, now + waited)
         now = now + waited if asked else at
-    assert asker.reason == ("tcp" if counts else "")
+    assert asker.outcome is (Outcome.NO_TCP if counts else Outcome.DIALLABLE)
 
 
-def test_people_are_told_at_once_what_each_member_found() -> None:
+def test_a_user_gets_the_result_of_each_tester() -> None:
     wire = Wire(lambda _: m.DialBackResult(True, False, True))
-    wire.asker.active = False
+    wire.asker.enabled = False
     wire.know(members(*NODES[:3]))
-    wire.pass_on(wire.asker.test(7, wire.now))
+    wire.pass_on(wire.asker.test_for_user(7, wire.now))
     wire.run(1)
     ((ticket, result),) = wire.replies
     assert ticket == 7
@@ -315,7 +317,20 @@ def test_people_are_told_at_once_what_each_member_found() -> None:
         "silent": [],
         "too_old": [],
     }
-    assert wire.asker.reason == "", "its role is not up to them"
+    assert wire.asker.outcome is Outcome.DIALLABLE, "its role is not up to them"
     wire.know(members(NODES[0]))
-    wire.pass_on(wire.asker.test(8, wire.now))
+    wire.pass_on(wire.asker.test_for_user(8, wire.now))
+    wire.run(0)
     assert wire.replies[1] == (8, {"tests": [], "silent": [], "too_old": []})
+
+
+def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_asked() -> None:
+    client = MESH.joined("client", MESH.invite("client"), NODES[0], given=grant(Role.CLIENT))
+    ledger = NodeLedger(MESH.id)
+    ledger.take([*NODES[0].documents(), *client.documents()])
+    wire = Wire(lambda _: None)
+    wire.know(m.MembersChanged(MESH.id, 1, ledger.members))
+    assert wire.asker.test_for_user(7, wire.now)
+    wire.asker.endpoints_changed(wire.now)
+    wire.run(10)
+    assert wire.replies == [(7, {"tests": [], "silent": ["client"], "too_old": []})]

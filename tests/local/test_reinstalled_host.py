@@ -7,16 +7,9 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import node_id
-from smeg.errors import LocalError, Problem
-from tests.local.worlds import UntracedWorld
+from tests.local.worlds import UntracedWorld, refusal
 
-MESH = "home"
-
-
-def refused(host: Host, command: str, **arguments: str) -> Problem:
-    with pytest.raises(LocalError) as caught:
-        host.ask(command, mesh=MESH, **arguments)
-    return caught.value.problem
+MESH = "demo"
 
 
 @pytest.fixture
@@ -43,10 +36,10 @@ def states(host: Host) -> list[str]:
     return [row["state"] for row in host.dashboard.members(MESH)["members"]]
 
 
-def test_its_alias_is_free_when_the_old_node_is_evicted_and_it_is_told_so(world: World) -> None:
+def test_its_alias_is_free_when_the_old_node_is_evicted_and_the_error_says_so(world: World) -> None:
     admin, old, new = world.hosts
     dead = node_id(old.key)[:12]
-    problem = refused(new, "put-alias", alias="db")
+    problem = refusal(new, "put-alias", alias="db")
     assert problem.code == "alias-taken"
     assert "dead" in problem.message
     assert f"smeg-cli evict {MESH} {dead}" in problem.hint
@@ -57,7 +50,7 @@ def test_its_alias_is_free_when_the_old_node_is_evicted_and_it_is_told_so(world:
 
 def test_an_evict_by_name_says_which_of_the_two_is_dead(world: World) -> None:
     admin, old, new = world.hosts
-    problem = refused(admin, "evict", node=old.name)
+    problem = refusal(admin, "evict", node=old.name)
     assert problem.code == "ambiguous-node"
     assert f"{node_id(old.key)[:12]} (dead)" in problem.message
     assert f"{node_id(new.key)[:12]} (alive)" in problem.message

@@ -4,7 +4,6 @@ changes."""
 from __future__ import annotations
 
 from collections.abc import Callable
-from ipaddress import IPv6Address
 from random import Random
 from typing import Any
 
@@ -13,10 +12,9 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.errors import LocalError
 from smeg.model.device import Backend, DeviceState, InterfaceSpec
 from tests.builders import secret
-from tests.local.worlds import UntracedWorld
+from tests.local.worlds import UntracedWorld, refusal
 
 DAY = 24 * 3600
 
@@ -185,24 +183,23 @@ def test_without_an_overlap_the_former_key_ends_at_once() -> None:
     old, new = rotate(world, host, overlap=0)
     assert world.run(40.0, lambda: own_addresses(host) == {new})
     assert old not in reached(other)
-    assert IPv6Address(old) != IPv6Address(new)
 
 
 @pytest.mark.parametrize("number", [0, 1])
 def test_a_former_key_can_be_ended_before_its_time_and_the_key_be_replaced_again(number: int) -> None:
     world = mesh_of(4)
     host, other = world.hosts[number], world.hosts[2]
-    assert refused(host, end_old=True) == "no-old-key"
+    assert refusal(host, "rotate-key", end_old=True).code == "no-old-key"
     old, new = rotate(world, host)
     assert world.run(10.0, lambda: {old, new} <= reached(other).keys())
     assert world.run(10.0, lambda: own_addresses(host) == {old, new})
-    assert refused(host) == "key-changing"
+    assert refusal(host, "rotate-key").code == "key-changing"
     answer = host.ask("rotate-key", mesh="demo", end_old=True)
     assert (answer["former"], answer["address"]) == (old, new)
     agreed(world, lambda row: "former_address" not in row, host.name, seconds=10.0)
     assert world.run(10.0, lambda: own_addresses(host) == {new})
     assert all(old not in reached(each) for each in world.hosts)
-    assert refused(host, end_old=True) == "no-old-key"
+    assert refusal(host, "rotate-key", end_old=True).code == "no-old-key"
     again = rotate(world, host)
     assert again[0] == new
     assert world.run(10.0, lambda: own_addresses(host) == {*again})
@@ -227,27 +224,21 @@ def test_a_former_key_ends_though_its_node_is_killed_meanwhile_and_no_admin_is_u
     assert old not in reached(other)
 
 
-def refused(host: Host, **arguments: Any) -> str:
-    with pytest.raises(LocalError) as error:
-        host.ask("rotate-key", mesh="demo", **arguments)
-    return error.value.problem.code
-
-
 def test_an_impossible_rotation_is_refused_at_once() -> None:
     world = mesh_of(3)
     admin, host, _ = world.hosts
-    assert refused(host, overlap=-1) == "bad-argument"
+    assert refusal(host, "rotate-key", overlap=-1).code == "bad-argument"
     host.ask("add-static", mesh="demo", name="phone", wireguard=wireguard_text(x25519_public(secret("phone"))))
-    assert refused(host) == "has-devices"
+    assert refusal(host, "rotate-key").code == "has-devices"
     host.ask("delete-static", mesh="demo", name="phone")
     admin.kill()
     assert world.run(60.0, lambda: rows(host)[admin.name]["state"] != "alive")
-    assert refused(host) == "no-admin-up"
+    assert refusal(host, "rotate-key").code == "no-admin-up"
     admin.start()
     assert world.run(60.0, lambda: rows(host)[admin.name]["state"] == "alive")
     rotate(world, host)
     assert world.run(60.0, lambda: rows(host)[admin.name]["state"] == "alive")
-    assert refused(host) == "key-changing"
+    assert refusal(host, "rotate-key").code == "key-changing"
 
 
 def test_a_key_that_nobody_signs_now_is_signed_later() -> None:
@@ -258,6 +249,6 @@ def test_a_key_that_nobody_signs_now_is_signed_later() -> None:
     answer = host.ask("rotate-key", mesh="demo")
     world.run(30.0)
     assert rows(host)[host.name]["address"] == answer["former"]
-    assert refused(host) == "no-admin-up"
+    assert refusal(host, "rotate-key").code == "no-admin-up"
     admin.start()
     agreed(world, lambda row: row["address"] == answer["address"], host.name)

@@ -5,7 +5,13 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.simulation import Host
-from tests.local.worlds import DAY, codes, days_left, days_pass, formed_mesh
+from tests.local.worlds import (
+    DAY,
+    codes,
+    days_left,
+    days_pass,
+    formed_mesh,
+)
 
 
 def lasting(host: Host) -> list[tuple[object, ...]]:
@@ -40,17 +46,17 @@ def test_a_node_warns_a_month_before_its_end_until_an_admin_is_back() -> None:
 @pytest.mark.parametrize("command", ["leave-mesh", "evict"])
 def test_a_clock_that_was_ahead_when_a_node_joined_keeps_it_from_nothing_later(command: str) -> None:
     world = formed_mesh(3)
-    admin, peer, guest = world.hosts
-    guest.ask("leave-mesh", mesh="demo")
-    assert world.run(60.0, lambda: guest.dashboard.list_meshes() == {"meshes": []})
-    guest.runtime.wall_error = 500 * DAY
-    guest.ask("join-mesh", token=admin.ask("invite", mesh="demo", expires=900 * DAY)["token"])
+    admin, peer, joiner = world.hosts
+    joiner.ask("leave-mesh", mesh="demo")
+    assert world.run(60.0, lambda: joiner.dashboard.list_meshes() == {"meshes": []})
+    joiner.runtime.wall_error = 500 * DAY
+    joiner.ask("join-mesh", token=admin.ask("invite", mesh="demo", expires=900 * DAY)["token"])
     assert world.run(60.0, lambda: "host3" in peer.members("demo"))
-    who, arguments = (guest, {}) if command == "leave-mesh" else (admin, {"node": "host3"})
+    who, arguments = (joiner, {}) if command == "leave-mesh" else (admin, {"node": "host3"})
     who.ask(command, mesh="demo", **arguments)
-    assert world.run(60.0, lambda: guest.dashboard.list_meshes() == {"meshes": []})
-    guest.runtime.wall_error = 0
-    guest.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
+    assert world.run(60.0, lambda: joiner.dashboard.list_meshes() == {"meshes": []})
+    joiner.runtime.wall_error = 0
+    joiner.ask("join-mesh", token=admin.ask("invite", mesh="demo")["token"])
     assert world.run(60.0, lambda: "host3" in peer.members("demo"))
 
 

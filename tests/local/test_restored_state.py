@@ -19,7 +19,7 @@ from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.tokens import Contact
 from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, MeshSettings, Origin
+from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
 from smeg.model.static_clients import StaticClient, body
 from smeg.model.stored import StoredMesh
 from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
@@ -34,12 +34,12 @@ READY = m.DeviceReady(STORED.id, "smeg-home", "dry-run", 51820)
 
 def record(counter: int, profile: NodeProfile) -> bytes:
     """A record as this node writes it, on the day of the backup or later."""
-    said = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), profile=profile)
+    contents = OwnRecord("own", HERE, (Endpoint("192.0.2.1", 51820),), profile=profile)
     credential = VERIFIER.read(STORED.admission[-1]).document.hash  # type: ignore[union-attr]
-    return seal_record(STORED.id, said, counter, credential, IDENTITY, NODE).raw
+    return seal_record(STORED.id, contents, counter, credential, IDENTITY, NODE).raw
 
 
-def known(*records: bytes) -> m.MembersChanged:
+def members_with(*records: bytes) -> m.MembersChanged:
     ledger = NodeLedger(STORED.id)
     ledger.take([*STORED.admission, *records])
     return m.MembersChanged(STORED.id, 1, ledger.members, {}, "member")
@@ -47,23 +47,23 @@ def known(*records: bytes) -> m.MembersChanged:
 
 def annexes(**bodies: bytes) -> m.AnnexesChanged:
     """Annexes of this node that others know, by label."""
-    said = {
+    by_label = {
         label: read_annex(seal_annex(STORED.id, NODE, label, 900 + at, body, IDENTITY))
         for at, (label, body) in enumerate(bodies.items())
     }
-    return m.AnnexesChanged(STORED.id, 1, {NODE: said})
+    return m.AnnexesChanged(STORED.id, 1, {NODE: by_label})
 
 
-class Played:
+class Resumed:
     """The node resumes with this state. Its disk answers every save at once."""
 
     def __init__(self, stored: StoredMesh) -> None:
-        settings = MeshSettings("own", VERIFIER.read(STORED.admission[-1]).grant.role, HERE)  # type: ignore[union-attr]
+        settings = MeshSettings("own", RoleSetting.PEER, HERE)
         keys = Keys(IDENTITY, CURVE)
         self.core = Mesh(stored, Origin.RESUMED, keys, settings, VERIFIER, Random(1), bytes, lambda: WALL)
         self.core.begin(0.0)
-        self.said: list[Record] = []
-        self.kept = stored
+        self.published: list[Record] = []
+        self.on_disk = stored
         self.ended: list[m.MeshStopped] = []
 
     def on_message(self, message: Message, now: float) -> None:
@@ -72,10 +72,10 @@ class Played:
             out = waiting.pop(0)
             match out:
                 case m.SaveMesh() | m.SaveOwn():
-                    self.kept = out.mesh if isinstance(out, m.SaveMesh) else self.kept
+                    self.on_disk = out.mesh if isinstance(out, m.SaveMesh) else self.on_disk
                     waiting += [*self.core.handle(m.Saved(STORED.id, out.ticket), now), *self.core.settle(now)]
                 case m.Publish():
-                    self.said += [each for each in map(VERIFIER.read, out.documents) if isinstance(each, Record)]
+                    self.published += [each for each in map(VERIFIER.read, out.documents) if isinstance(each, Record)]
                 case m.MeshStopped():
                     self.ended.append(out)
 
@@ -83,48 +83,48 @@ class Played:
 @QUICK
 @given(st.integers(1, 9), st.integers(1, 9), st.booleans())
 def test_the_first_record_after_a_start_outranks_all_that_others_know(
-    on_disk: int, elsewhere: int, heard_before_the_device_is_ready: bool
+    on_disk: int, elsewhere: int, members_come_first: bool
 ) -> None:
     stored = replace(
         STORED, documents=(*STORED.admission, record(on_disk, NodeProfile("backup"))), profile=NodeProfile("backup")
     )
-    node = Played(stored)
-    heard = known(record(elsewhere, NodeProfile("later")))
-    for at, message in enumerate((heard, READY) if heard_before_the_device_is_ready else (READY, heard)):
+    node = Resumed(stored)
+    members = members_with(record(elsewhere, NodeProfile("later")))
+    for at, message in enumerate((members, READY) if members_come_first else (READY, members)):
         node.on_message(message, float(at))
         for now in (at + 0.1, at + 0.2, at + 40.0, at + 40.1):
             node.on_message(m.Tick(), now)
-    newest = max(node.said, key=lambda each: each.order)
+    newest = max(node.published, key=lambda each: each.order)
     assert newest.profile.alias == "backup"
     if elsewhere >= on_disk:
         assert newest.counter > elsewhere
 
 
 @pytest.mark.parametrize("others_answer", [True, False])
-def test_after_a_restore_it_takes_back_what_it_has_said_since_the_backup(others_answer: bool) -> None:
+def test_after_a_restore_a_node_recovers_what_it_had_published_since_the_backup(others_answer: bool) -> None:
     before, phone = record(3, NodeProfile("backup")), StaticClient("phone", bytes(range(32)), WALL + 1000)
     stored = replace(
         STORED, documents=(*STORED.admission, before), profile=NodeProfile("backup"), restored=5, stale=True
     )
     stored = replace(stored, contacts=(Contact(bytes(range(32)), HERE),))
-    node = Played(stored)
+    node = Resumed(stored)
     node.on_message(READY, 0.0)
     node.on_message(m.Tick(), 0.5)
-    assert all(each.counter <= 3 for each in node.said), "it waits for what the others know"
+    assert all(each.counter <= 3 for each in node.published), "it waits for what the others know"
     if others_answer:
         node.on_message(annexes(static=body([phone])), 0.6)
-        node.on_message(known(record(7, NodeProfile("later"))), 0.7)
+        node.on_message(members_with(record(7, NodeProfile("later"))), 0.7)
     for now in (2.0, 3.0, 20.0, 30.0):
         node.on_message(m.Tick(), now)
-    newest = max(node.said, key=lambda each: each.order)
+    newest = max(node.published, key=lambda each: each.order)
     assert newest.counter > 7
-    assert newest.profile.alias == node.kept.profile.alias == ("later" if others_answer else "backup")
-    assert node.kept.statics == ((phone,) if others_answer else ())
-    assert not node.kept.stale
+    assert newest.profile.alias == node.on_disk.profile.alias == ("later" if others_answer else "backup")
+    assert node.on_disk.statics == ((phone,) if others_answer else ())
+    assert not node.on_disk.stale
 
 
 def test_a_machine_ends_its_membership_when_its_backup_was_restored_on_another() -> None:
-    node = Played(replace(STORED, documents=(*STORED.admission, record(3, NodeProfile()))))
+    node = Resumed(replace(STORED, documents=(*STORED.admission, record(3, NodeProfile()))))
     node.on_message(READY, 0.0)
     node.on_message(m.Tick(), 1.0)
     node.on_message(annexes(restored=b"5"), 2.0)

@@ -1,4 +1,4 @@
-"""Changes on their way to the disk: only a change that cannot be written is undone."""
+"""Changes on their way to the disk: what is undone, what is repeated, and in which order commands take effect."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import node_key
-from smeg.documents.profile import NodeProfile
 from smeg.errors import LocalError, Problem
-from smeg.local.saving import SAVE_AGAIN, Purpose, Saving
+from smeg.local.saving import RETRY_AFTER, Change, Saving
 from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh
+from tests.local.worlds import quick_mesh, refusal
 
 MESH = MadeMesh("kept")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
@@ -23,40 +23,69 @@ PHONE = StaticClient("phone", OTHER.wireguard_key, 2**40)
 FULL = Problem("store-failed", "the disk is full")
 
 
-def test_a_change_that_cannot_be_written_is_undone_and_others_stay() -> None:
+def test_a_change_that_cannot_be_written_is_undone() -> None:
     saving = Saving(STORED)
-    saving.save_files(
-        Purpose.PROFILE, replace(saving.stored, profile=NodeProfile(alias="desk")), 0.0, reply=m.Reply(7, {})
-    )
-    saving.save_files(Purpose.STATIC_CLIENTS, replace(saving.stored, statics=(PHONE,)), 0.0)
+    saving.commit(Change(files=replace(STORED, statics=(PHONE,)), answer={}), ticket=7)
+    assert saving.is_writing_files
     assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
-    assert saving.stored == replace(STORED, statics=(PHONE,))
-    saving.failed(2, FULL, 0.0)
     assert saving.stored == STORED
+    assert not saving.is_writing_files
 
 
-def test_an_unanswered_save_is_repeated_and_its_documents_are_published_once() -> None:
+def test_an_unanswered_change_is_repeated_and_its_documents_are_published_once() -> None:
     saving = Saving(STORED)
-    asked = saving.save_documents(Purpose.RECORD, (b"record",), 0.0)
-    assert saving.has_documents_to_publish()
-    assert saving.retry(Schedule(SAVE_AGAIN - 0.1)) == []
-    assert saving.retry(Schedule(SAVE_AGAIN)) == asked
-    assert saving.saved(1, SAVE_AGAIN) == [m.Publish(MESH.id, (b"record",))]
-    assert saving.saved(1, SAVE_AGAIN) == []
-    assert not saving.has_documents_to_publish()
+    saving.commit(Change(documents=(b"record",)))
+    (sent,) = saving.act(Schedule(0.0))
+    assert saving.has_unpublished_documents
+    assert saving.act(Schedule(RETRY_AFTER - 0.1)) == []
+    assert saving.act(Schedule(RETRY_AFTER)) == [sent]
+    assert saving.saved(1, RETRY_AFTER) == [m.Publish(MESH.id, (b"record",))]
+    assert saving.saved(1, RETRY_AFTER) == []
+    assert not saving.has_unpublished_documents
 
 
-def test_a_request_that_waits_behind_a_failed_save_has_it_repeated_at_once() -> None:
+def test_a_repeated_change_does_not_overwrite_a_later_one() -> None:
     saving = Saving(STORED)
-    saving.reply_after_annexes(m.Reply(7, {}), 0.0)
-    asked = saving.save_annexes((b"annex",), 0.0)
-    saving.save_files(Purpose.PROFILE, replace(saving.stored, profile=NodeProfile(alias="desk")), 0.0)
-    (refusal,) = saving.failed(1, FULL, 0.0)
-    assert (refusal.ticket, refusal.problem.code) == (7, FULL.code)
-    saving.saved(2, 0.0)
+    saving.commit(Change(files=replace(STORED, restored=5), retry=True))
+    saving.act(Schedule(0.0))
+    saving.failed(1, FULL, 0.0)
+    saving.commit(Change(files=replace(saving.stored, statics=(PHONE,))))
+    saving.act(Schedule(1.0))
+    saving.saved(2, 1.0)
+    assert saving.act(Schedule(RETRY_AFTER)) == [m.SaveMesh(replace(STORED, restored=5, statics=(PHONE,)), 1)]
+
+
+def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately() -> None:
+    saving = Saving(STORED)
+    saving.commit(Change(answer={}, waits_for_annexes=True), ticket=7)
+    saving.commit_annexes((b"annex",))
+    (sent,) = saving.act(Schedule(0.0))
+    (refused,) = saving.failed(1, FULL, 0.0)
+    assert (refused.ticket, refused.problem.code) == (7, FULL.code)
     with pytest.raises(LocalError, match="full"):
         saving.check_written()
-    saving.reply_after_annexes(m.Reply(8, {}), 1.0)
-    assert saving.retry(Schedule(1.0)) == asked
-    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",))], "the first request has its answer already"
+    saving.commit(Change(answer={}, waits_for_annexes=True), ticket=8)
+    assert saving.act(Schedule(1.0)) == [sent]
+    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",))], "the first command has its answer already"
     saving.check_written()
+
+
+def test_simultaneous_commands_all_take_effect_and_a_failed_one_leaves_no_trace() -> None:
+    world = quick_mesh(1, 2)
+    admin, other = world.hosts
+    admin.disk.is_full = True
+    assert refusal(admin, "put-alias", alias="lost").code == "disk-full"
+    admin.disk.is_full = False
+    commands = [
+        ("put-description", {"description": "in the attic"}),
+        ("set-service", {"service": {"name": "web", "port": 80}}),
+        ("grant", {"node": "host2", "exit": True}),
+        ("grant", {"node": "host2", "role": "client"}),
+    ]
+    for number, (command, arguments) in enumerate(commands):
+        admin.console.tell(m.Request(1000 + number, command, {"mesh": "demo", **arguments}))
+    world.run(5.0)
+    members = other.dashboard.find("demo").table
+    profile, grant = members[admin.key].record.profile, members[other.key].certified.grant
+    assert (profile.alias, profile.description, len(profile.services)) == ("", "in the attic", 1)
+    assert (grant.exit, grant.role.value) == (True, "client")

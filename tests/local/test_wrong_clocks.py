@@ -1,4 +1,4 @@
-"""Hosts whose clocks are wrong by years can join and come back after a restart. They are told how to set their
+"""Hosts whose clocks are wrong by years can join and come back after a restart. A message says how to set their
 clocks."""
 
 from __future__ import annotations
@@ -9,13 +9,12 @@ import pytest
 
 from smeg.clock import difference, how_to_set
 from smeg.errors import LocalError
-from tests.local.worlds import DAY, UntracedWorld, codes
+from tests.local.worlds import DAY, UntracedWorld, codes, started_world
 
 
 @pytest.mark.parametrize("ahead", [-20_000 * DAY, -400 * DAY, 400 * DAY, 90_000 * DAY])
 def test_a_host_joins_and_comes_back_whatever_its_clock_shows(ahead: int) -> None:
-    world = UntracedWorld(3, 4, heartbeat_interval=1.0, repair_interval=2.0)
-    world.start()
+    world = started_world(3, 4)
     *right, wrong = world.hosts
     wrong.runtime.wall_error = max(ahead, 1000 - wrong.runtime.wall())
     world.form()
@@ -36,20 +35,20 @@ def test_a_host_joins_and_comes_back_whatever_its_clock_shows(ahead: int) -> Non
 def test_an_expired_token_is_named_as_such_where_nobody_answers() -> None:
     world = UntracedWorld(3, 2)
     world.start()
-    admin, guest = world.hosts
+    admin, joiner = world.hosts
     admin.ask("new-mesh", name="demo")
     token = admin.ask("invite", mesh="demo", expires=60)["token"]
     world.run(100.0)
     admin.crash()
     with pytest.raises(LocalError, match="this token expired on"):
-        guest.ask("join-mesh", token=token)
+        joiner.ask("join-mesh", token=token)
 
 
 @pytest.mark.parametrize(
-    ("ahead", "said"), [(-20_000 * DAY, "55 years behind"), (3 * DAY, "3 days ahead"), (-90, "90 seconds behind")]
+    ("ahead", "in_words"), [(-20_000 * DAY, "55 years behind"), (3 * DAY, "3 days ahead"), (-90, "90 seconds behind")]
 )
-def test_the_command_that_sets_a_clock_is_understood(ahead: int, said: str) -> None:
-    assert difference(ahead) == said
+def test_the_command_that_sets_a_clock_is_understood(ahead: int, in_words: str) -> None:
+    assert difference(ahead) == in_words
     change = how_to_set(ahead).split("'")[1]
     shown = [subprocess.check_output(["date", "--utc", "-d", text, "+%s"]) for text in ("now", change)]
     assert abs(int(shown[1]) - int(shown[0]) + ahead) <= 5

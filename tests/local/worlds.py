@@ -1,12 +1,21 @@
-"""Simulated meshes for the tests of membership, and what these tests ask their hosts."""
+"""Simulated meshes for the tests of this folder, what these tests ask their hosts, and a context without a world."""
 
 from __future__ import annotations
 
+from random import Random
 from typing import Any
+
+import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.endpoints import parse_endpoint
+from smeg.documents.keys import node_key
 from smeg.documents.tokens import Contact, read_token, write_token
+from smeg.errors import LocalError, Problem
+from smeg.local.context import MeshContext
+from smeg.local.settings import Keys
+from smeg.model.stored import StoredMesh
+from tests.builders import VERIFIER, WALL, MadeMesh, Node
 
 DAY = 24 * 3600
 
@@ -17,6 +26,20 @@ class UntracedWorld(World):
     def __init__(self, seed: int, hosts: int, **settings: Any) -> None:
         super().__init__(seed, hosts, **settings)
         self.runtime.tracing = False
+
+
+def started_world(seed: int, count: int) -> World:
+    """Running hosts that are in no mesh yet."""
+    world = UntracedWorld(seed, count, heartbeat_interval=1.0, repair_interval=2.0)
+    world.start()
+    return world
+
+
+def quick_mesh(seed: int, count: int) -> World:
+    """A mesh that notices failures and repairs replicas within seconds."""
+    world = started_world(seed, count)
+    world.form()
+    return world
 
 
 def formed_mesh(count: int, repair_interval: float = 60.0) -> World:
@@ -43,7 +66,22 @@ def codes(host: Host) -> set[str]:
     return {problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]}
 
 
-def led_to(host: Host, token: str) -> str:
+def refusal(host: Host, command: str, **arguments: Any) -> Problem:
+    """The problem with which a host refuses a command about the mesh `demo`."""
+    with pytest.raises(LocalError) as caught:
+        host.ask(command, mesh="demo", **arguments)
+    return caught.value.problem
+
+
+def context_of(mesh: MadeMesh, node: Node, **stored: Any) -> MeshContext:
+    """The context of a node in the mesh `home`. `stored` are further fields of its files."""
+    files = StoredMesh(
+        mesh.id, "home", node_key(mesh.root), "smeg0", 51820, node.wireguard, tuple(node.certificates), **stored
+    )
+    return MeshContext(files, Keys(node.identity, node.curve), VERIFIER, Random(1), Random(2).randbytes, lambda: WALL)
+
+
+def only_via(host: Host, token: str) -> str:
     """The same token, with this host as its only contact."""
     read = read_token(token)
     contacts = tuple(contact for contact in read.contacts if contact.curve == host.station.curve)

@@ -1,0 +1,54 @@
+"""Every ten minutes an admin's daemon signs lists of the entries in the mesh's history (`smeg.membership.history`). So
+other members notice if an entry is left out."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.admin_documents import seal_history_list
+from smeg.documents.records import MAX_ADMITTED
+from smeg.documents.removes import HISTORY_LISTS, HistoryList, history_list_key
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.saving import Change
+from smeg.schedule import Schedule
+
+INTERVAL = 600.0
+"""seconds."""
+
+
+class HistoryLists(Behaviour):
+    def __init__(self, context: MeshContext) -> None:
+        self._context = context
+        self._ask_at: float | None = None
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        """Ask the Membership actor for the entries. It answers with `HistoryKnown`."""
+        if self._ask_at is None:
+            self._ask_at = schedule.now + INTERVAL
+        if not schedule.is_due(self._ask_at):
+            return []
+        self._ask_at = schedule.now + INTERVAL
+        return [m.HistoryAsked(self._context.mesh)] if self._context.authority.is_admin() else []
+
+    def update(self, message: Message, now: float) -> None:
+        if isinstance(message, m.HistoryKnown) and self._context.progress.active and self._context.authority.is_admin():
+            self._sign_changed_lists(message.entries)
+
+    def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:
+        """`entries` are ids of 8 bytes."""
+        context = self._context
+        parts: defaultdict[int, set[bytes]] = defaultdict(set)
+        for entry in entries:
+            parts[1 + entry[0] % HISTORY_LISTS].add(entry)
+        admin, seed = context.authority.admin()
+        for part, listed in sorted(parts.items()):
+            before = context.directory.admin_documents.get(history_list_key(admin.key, part))
+            # If there are too many entries, all admins choose the same ones.
+            chosen = frozenset(sorted(listed)[:MAX_ADMITTED])
+            if not isinstance(before, HistoryList) or before.entries != chosen:
+                serial = max(context.wall(), before.serial + 1 if before is not None else 0)
+                document = seal_history_list(context.mesh, admin.document, seed, part, serial, chosen)
+                context.saving.commit(Change(documents=(admin.document.raw, document.raw)))
