@@ -26,7 +26,7 @@ def route(prefix: str, device: str, flags: int = 1) -> str:
 
 
 @pytest.mark.parametrize(
-    ("lines", "offered", "now", "ever"),
+    ("lines", "offered", "now", "if_linked"),
     [
         ([], OFFICE, Reach.NONE, Reach.NONE),
         ([route("2001:db8:7::/64", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
@@ -44,11 +44,11 @@ def route(prefix: str, device: str, flags: int = 1) -> str:
     ],
 )
 def test_only_routes_of_the_host_itself_count_and_only_where_there_is_a_link(
-    lines: list[str], offered: IPv6Network, now: Reach, ever: Reach
+    lines: list[str], offered: IPv6Network, now: Reach, if_linked: Reach
 ) -> None:
     table = "\n".join([*lines, route("2001:db8:9::/64", "eth1")]) if offered == OFFICE else "\n".join(lines)
     found = reached(ipv6_routes(table), frozenset({offered}), {"unplugged": False, "lan": True})
-    assert found.get(offered, (Reach.NONE, Reach.NONE)) == (now, ever)
+    assert found.get(offered, (Reach.NONE, Reach.NONE)) == (now, if_linked)
 
 
 prefixes = st.builds(
@@ -74,7 +74,7 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
     whole, default = (Reach.WHOLE, Reach.WHOLE), (Reach.BY_DEFAULT, Reach.BY_DEFAULT)
     offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
 
-    def look(office: tuple[Reach, Reach], seconds: float = EVERY * LOST_AFTER) -> frozenset[IPv6Network]:
+    def lost_after(office: tuple[Reach, Reach], seconds: float = EVERY * LOST_AFTER) -> frozenset[IPv6Network]:
         """The networks that are lost after this time. The other network is reached by the default route all the
         time."""
         nonlocal now
@@ -84,12 +84,12 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
             offered.record({OFFICE: office, SITES: default}, now)
         return offered.lost
 
-    assert look(default) == frozenset()
-    assert look(whole) == frozenset()
-    assert look(default, EVERY) == frozenset(), "a route may be missing for a moment"
-    assert look(default) == {OFFICE}
-    assert look(whole, FOUND_AFTER - EVERY) == {OFFICE}
-    assert look(whole) == frozenset()
+    assert lost_after(default) == frozenset()
+    assert lost_after(whole) == frozenset()
+    assert lost_after(default, EVERY) == frozenset(), "a route may be missing for a moment"
+    assert lost_after(default) == {OFFICE}
+    assert lost_after(whole, FOUND_AFTER - EVERY) == {OFFICE}
+    assert lost_after(whole) == frozenset()
 
 
 def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> None:

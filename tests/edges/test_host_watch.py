@@ -19,26 +19,26 @@ while "fe80" not in run("ip -6 address show dev eth0 scope link"):
     select.select((), (), (), 0.05)
 watch = HostWatch()
 
-def told_of(command):
-    """It may tell of an address a moment after `ip` has ended."""
+def is_reported(command):
+    """The kernel may report an address a moment after `ip` has ended."""
     run(command)
     assert select.select(watch.descriptors, (), (), 10)[0], command
     assert watch.has_changed()
 
-def not_told_of(command):
+def is_not_reported(command):
     run(command)
     assert not watch.has_changed(), command
 
 assert not watch.has_changed()
-told_of("ip address add 2001:db8::1/64 dev eth0 nodad")
-for protocol, expect in (("bird", not_told_of), ("83", told_of)):
-    not_told_of(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
+is_reported("ip address add 2001:db8::1/64 dev eth0 nodad")
+for protocol, expect in (("bird", is_not_reported), ("83", is_reported)):
+    is_not_reported(f"ip -6 route add 2001:db8:1::/64 dev eth0 proto {protocol}")
     expect(f"ip -6 route del 2001:db8:1::/64 dev eth0 proto {protocol}")
-not_told_of("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
-told_of("ip -6 rule del priority 5")
+is_not_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
+is_reported("ip -6 rule del priority 5")
 if subprocess.run(["nft", "list", "tables"]).returncode == 0:
     before = filter_generation()
-    told_of("nft add table inet f")
+    is_reported("nft add table inet f")
     assert filter_generation() > before
 watch.close()
 assert watch.descriptors == () and not watch.has_changed()

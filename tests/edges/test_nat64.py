@@ -18,16 +18,16 @@ import sys, threading, time
 from smeg.edges.system.resolver import CACHE_TIME, Resolver
 from smeg.documents.endpoints import parse_endpoint
 
-places, later = tuple(map(parse_endpoint, sys.argv[1:])), 0.0
+endpoints, later = tuple(map(parse_endpoint, sys.argv[1:])), 0.0
 resolver, known = Resolver(), threading.Event()
 resolver.listen(known.set)
 for prefix in ("2001:db8:64::", "2001:db8:65::"):
     open("/etc/hosts", "w").write(f"{prefix}192.0.0.170 ipv4only.arpa\\n")
-    resolver.in_order(places, time.monotonic() + later)
+    resolver.in_order(endpoints, time.monotonic() + later)
     known.wait(10)
     known.clear()
     later += CACHE_TIME + 1
-    print(*resolver.in_order(places, time.monotonic()))
+    print(*resolver.in_order(endpoints, time.monotonic()))
 resolver.close()
 """
 
@@ -77,8 +77,8 @@ def test_a_host_without_ipv4_follows_the_translator() -> None:
         host = world.host("phone")
         host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts && ip -4 address flush dev eth0"])
         host.run(["ip", "route", "add", "default", "via", "fd77::9"])
-        said = host.run([sys.executable, "-c", ASK, "198.51.100.1:51800"]).stdout.splitlines()
-    assert said == [f"[2001:db8:{prefix}::c633:6401]:51800" for prefix in (64, 65)]
+        output = host.run([sys.executable, "-c", ASK, "198.51.100.1:51800"]).stdout.splitlines()
+    assert output == [f"[2001:db8:{prefix}::c633:6401]:51800" for prefix in (64, 65)]
 
 
 def test_a_host_with_ipv4_needs_no_translator() -> None:
@@ -87,8 +87,8 @@ def test_a_host_with_ipv4_needs_no_translator() -> None:
         host.run(["sh", "-c", "touch hosts && mount --bind hosts /etc/hosts"])
         host.run(["ip", "route", "add", "default", "via", "10.77.0.9"])
         ask = ASK.replace("known.wait(10)", "pass")
-        said = host.run([sys.executable, "-c", ask, "198.51.100.1:51800"]).stdout.splitlines()
-    assert said == ["198.51.100.1:51800"] * 2
+        output = host.run([sys.executable, "-c", ask, "198.51.100.1:51800"]).stdout.splitlines()
+    assert output == ["198.51.100.1:51800"] * 2
 
 
 def test_a_router_tells_what_the_dns_server_does_not() -> None:

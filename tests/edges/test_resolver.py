@@ -10,8 +10,8 @@ ASK = """
 import sys
 from smeg.documents.endpoints import parse_endpoint
 from smeg.edges.system.resolver import Resolver
-places = tuple(map(parse_endpoint, sys.argv[1:]))
-print(*Resolver().in_order(places, 0.0))
+endpoints = tuple(map(parse_endpoint, sys.argv[1:]))
+print(*Resolver().in_order(endpoints, 0.0))
 """
 
 
@@ -19,10 +19,10 @@ def test_addresses_with_a_route_come_first() -> None:
     with make_world() as world:
         host = world.host("phone")
         host.run(["ip", "-4", "address", "flush", "dev", "eth0"])
-        said = host.run(
+        output = host.run(
             [sys.executable, "-c", ASK, "198.51.100.1:51800", "[fd77::9]:51800", "198.51.100.2:51800"]
         ).stdout
-    assert said.split() == ["[fd77::9]:51800", "198.51.100.1:51800", "198.51.100.2:51800"]
+    assert output.split() == ["[fd77::9]:51800", "198.51.100.1:51800", "198.51.100.2:51800"]
 
 
 def test_behind_a_nat_for_ipv4_a_public_ipv6_address_comes_first() -> None:

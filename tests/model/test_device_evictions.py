@@ -31,7 +31,7 @@ OTHER = MadeMesh("another mesh")
 keys = st.sets(st.binary(min_size=32, max_size=32), min_size=1, max_size=MAX_EVICTED).map(frozenset)
 PHONE = StaticClient("phone", b"\1" * 32, WALL + 100)
 LAPTOP = StaticClient("laptop", b"\2" * 32, WALL + 100)
-Said = dict[NodeKey, dict[str, bytes]]
+Bodies = dict[NodeKey, dict[str, bytes]]
 
 
 def signed_by(mesh: MadeMesh, devices: frozenset[bytes], mesh_id: str = HOME.id) -> bytes:
@@ -41,8 +41,10 @@ def signed_by(mesh: MadeMesh, devices: frozenset[bytes], mesh_id: str = HOME.id)
     return evictions(mesh_id, admin, mesh.admin_seed, devices)
 
 
-def annexes(said: Said) -> dict[NodeKey, dict[str, Annex]]:
-    return {node: {label: annex(HOME.id, node, label, text) for label, text in by.items()} for node, by in said.items()}
+def annexes(published: Bodies) -> dict[NodeKey, dict[str, Annex]]:
+    return {
+        node: {label: annex(HOME.id, node, label, text) for label, text in by.items()} for node, by in published.items()
+    }
 
 
 # Valid evictions.
@@ -57,8 +59,8 @@ def test_evictions_that_an_admin_signed_are_read_back(devices: frozenset[bytes])
 @QUICK
 @given(st.data())
 def test_changed_evictions_evict_nobody(data: st.DataObject) -> None:
-    said = signed_by(HOME, frozenset({PHONE.wireguard, LAPTOP.wireguard}))
-    fields = orjson.loads(said)
+    published = signed_by(HOME, frozenset({PHONE.wireguard, LAPTOP.wireguard}))
+    fields = orjson.loads(published)
     wrong = data.draw(
         st.sampled_from(
             [
@@ -79,8 +81,8 @@ def test_changed_evictions_evict_nobody(data: st.DataObject) -> None:
 
 @QUICK
 @given(st.binary(max_size=300))
-def test_random_bytes_evict_nobody(said: bytes) -> None:
-    assert read_evictions(HOME.id, said)[0] == NOBODY
+def test_random_bytes_evict_nobody(published: bytes) -> None:
+    assert read_evictions(HOME.id, published)[0] == NOBODY
 
 
 def test_an_admin_of_another_mesh_and_one_that_the_root_does_not_know_evict_nobody() -> None:
@@ -96,15 +98,15 @@ def test_an_eviction_counts_whichever_member_publishes_it_until_the_admin_expire
     everybody = members([("one", BLANK), ("two", BLANK)])
     one, two = everybody
     gone = frozenset({PHONE.wireguard})
-    said = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
+    published = annexes({one: {STATIC: body((PHONE, LAPTOP))}, two: {LABEL: signed_by(HOME, gone)}})
 
     def left(known: Members, wall: int) -> set[str]:
-        return {client.name for _, client in static_clients(HOME.id, known, said, wall).values()}
+        return {client.name for _, client in static_clients(HOME.id, known, published, wall).values()}
 
     assert left(everybody, WALL) == {"laptop"}
     assert left(Members.of({one: everybody[one]}), WALL) == {"phone", "laptop"}
-    assert evicted(HOME.id, everybody, said, WALL) == gone
-    assert evicted(HOME.id, everybody, said, WALL + 3001 * DAY) == NOBODY
+    assert evicted(HOME.id, everybody, published, WALL) == gone
+    assert evicted(HOME.id, everybody, published, WALL + 3001 * DAY) == NOBODY
 
 
 # Names of devices.
@@ -115,8 +117,8 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
     one, two = everybody
     by_name = {everybody[key].record.name: key for key in (one, two)}
     again = replace(PHONE, wireguard=b"\3" * 32)
-    said = annexes({by_name["one"]: {STATIC: body((PHONE, LAPTOP))}, by_name["two"]: {STATIC: body((again,))}})
-    devices = static_clients(HOME.id, everybody, said, WALL)
+    published = annexes({by_name["one"]: {STATIC: body((PHONE, LAPTOP))}, by_name["two"]: {STATIC: body((again,))}})
+    devices = static_clients(HOME.id, everybody, published, WALL)
     at = {client: overlay_address(HOME.id, client.wireguard) for client in (PHONE, LAPTOP, again)}
     assert find_device(devices, everybody, "laptop") == find_device(devices, everybody, "Laptop") == at[LAPTOP]
     assert find_device(devices, everybody, "phone.one") == find_device(devices, everybody, "phone.web") == at[PHONE]
@@ -133,12 +135,10 @@ def test_a_device_is_named_by_its_name_its_peer_too_or_its_address() -> None:
 def test_a_member_goes_before_a_device_of_its_name() -> None:
     everybody = members([("one", BLANK), ("phone", BLANK)])
     one, _ = everybody
-    said = annexes({one: {STATIC: body((PHONE,))}})
-    devices = static_clients(HOME.id, everybody, said, WALL)
+    published = annexes({one: {STATIC: body((PHONE,))}})
+    devices = static_clients(HOME.id, everybody, published, WALL)
     assert find_device(devices, everybody, "phone") is None
-    name = everybody[one].record.name
-    if name == "one":
-        assert find_device(devices, everybody, "phone.one") is not None
+    assert find_device(devices, everybody, f"phone.{everybody[one].record.name}") is not None
 
 
 # Whole daemons, in virtual time.

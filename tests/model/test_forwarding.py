@@ -39,7 +39,7 @@ def passes(need: Need, found: Forwarding) -> bool:
 
 
 @given(modes, needs, states)
-def test_a_problem_is_said_exactly_when_packets_are_lost(mode: Mode, need: Need, found: Forwarding) -> None:
+def test_a_problem_is_reported_exactly_when_packets_are_lost(mode: Mode, need: Need, found: Forwarding) -> None:
     kernel = Kernel(found)
     _, problems = ensure(kernel, mode, need, "smeg-home")
     assert [problem.code for problem in problems] == ([] if passes(need, kernel.found) else ["no-forwarding"])
@@ -60,7 +60,7 @@ def test_nothing_more_is_turned_on_than_is_needed_and_allowed(mode: Mode, need: 
 
 
 @given(modes, needs, states)
-def test_a_refusal_is_said_beside_what_it_leaves_undone(mode: Mode, need: Need, found: Forwarding) -> None:
+def test_a_refusal_of_the_kernel_is_reported_with_its_consequence(mode: Mode, need: Need, found: Forwarding) -> None:
     kernel = Kernel(found, refuses=True)
     setting, problems = ensure(kernel, mode, need, "smeg-home")
     assert setting is None

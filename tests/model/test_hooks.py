@@ -47,7 +47,7 @@ def test_a_line_that_is_no_command_without_a_shell_is_refused(line: str) -> None
         command(line)
 
 
-def test_the_interface_takes_its_place_and_a_mesh_may_have_its_own() -> None:
+def test_the_interface_is_filled_in_and_a_mesh_may_have_its_own_hooks() -> None:
     general = Hooks({Hook.POST_UP: (Command(("/bin/echo", "dev=%i", "%i")),)})
     own = Hooks({Hook.PRE_UP: (Command(("/bin/true",)),)})
     policy = HookPolicy(general, {"home": own})
@@ -66,7 +66,7 @@ def ended(*commands: str, limit: float = LONG, **environment: str) -> HookRun:
     return run
 
 
-def test_commands_run_in_order_with_what_they_are_told_and_nothing_else(tmp_path: Path) -> None:
+def test_commands_run_in_order_with_only_the_given_environment(tmp_path: Path) -> None:
     out = tmp_path / "out"
     first = f"/bin/sh -c 'env > {out}; pwd >> {out}'"
     run = ended(first, f"/bin/sh -c 'echo $SMEG_MESH second >> {out}'", SMEG_MESH="x")
@@ -78,14 +78,14 @@ def test_commands_run_in_order_with_what_they_are_told_and_nothing_else(tmp_path
     assert "/" in lines
 
 
-def test_no_shell_looks_at_a_command(tmp_path: Path) -> None:
+def test_a_command_is_not_interpreted_by_a_shell(tmp_path: Path) -> None:
     run = ended(f"/bin/ls '$(touch {tmp_path}/made)' '`touch {tmp_path}/made`'")
     assert run.problem is not None
     assert list(tmp_path.iterdir()) == []
 
 
 @pytest.mark.parametrize(
-    ("line", "said"),
+    ("line", "reason"),
     [
         ("/bin/sh -c 'echo that went wrong >&2; exit 7'", "status 7: that went wrong"),
         ("/bin/sh -c 'kill -9 $$'", "signal 9"),
@@ -94,11 +94,11 @@ def test_no_shell_looks_at_a_command(tmp_path: Path) -> None:
         ("/bin/sh -c 'printf \"\\033[2J\\nx\"; exit 1'", "status 1: [2J x"),
     ],
 )
-def test_a_failure_says_how_and_nothing_after_it_is_run(line: str, said: str, tmp_path: Path) -> None:
+def test_a_failure_says_how_and_nothing_after_it_is_run(line: str, reason: str, tmp_path: Path) -> None:
     run = ended(line, f"/usr/bin/touch {tmp_path}/made")
     assert run.problem is not None
     assert run.problem.code == "hook-failed"
-    assert said in run.problem.message
+    assert reason in run.problem.message
     assert "postUp" in run.problem.message
     assert list(tmp_path.iterdir()) == []
 
@@ -144,13 +144,13 @@ def alive(pid: int) -> bool:
         return False
 
 
-def test_much_that_is_said_is_not_kept() -> None:
+def test_long_output_is_cut() -> None:
     run = ended("/bin/sh -c 'head -c 3000000 /dev/zero | tr \"\\0\" x; exit 1'")
     assert run.problem is not None
     assert len(run.problem.message) < 2 * MAX_OUTPUT
 
 
-def test_a_look_never_waits_and_what_is_closed_is_killed() -> None:
+def test_a_poll_does_not_block_and_closing_kills_the_command() -> None:
     run = HookRun(Hook.PRE_UP, [command("/bin/sleep 300")], {}, LONG, 0.0)
     assert not run.poll(1.0)
     running = run._running
@@ -209,7 +209,7 @@ def test_a_file_of_somebody_else_runs_nothing(folder: Path) -> None:
 # Whole daemons.
 
 
-def told(path: Path) -> list[str]:
+def lines_of(path: Path) -> list[str]:
     return path.read_text().splitlines() if path.exists() else []
 
 
@@ -229,10 +229,10 @@ def test_the_hooks_of_a_mesh_run_in_order_and_know_its_interface(tmp_path: Path)
         node.start()
         form_mesh("home", node)
         mesh = node.meshes()["home"]
-        wait_for("it is up", lambda: len(told(out)) == 2, 15)
+        wait_for("it is up", lambda: len(lines_of(out)) == 2, 15)
         assert node.problems() == []
         assert node.stop() == 0
-        lines = [line.split(" ", 4) for line in told(out)]
+        lines = [line.split(" ", 4) for line in lines_of(out)]
         assert [line[0] for line in lines] == list(names)
         assert {tuple(line[1:4]) for line in lines} == {("home", mesh["interface"], mesh["interface"])}
         assert lines[0][4] == "[]"
@@ -248,8 +248,8 @@ def test_a_hook_that_fails_is_shown_and_keeps_nothing_from_working(tmp_path: Pat
         form_mesh("home", one, two)
         wait_for("all work", lambda: len(one.members("home")) == len(two.members("home")) == 2, 20)
         wait_for("both are shown", lambda: one.problems() == ["hook-failed", "hook-failed"], 15)
-        said = [problem["message"] for problem in one.ask("status")["problems"]]
-        assert "status 3: no luck" in said[1]
+        messages = [problem["message"] for problem in one.ask("status")["problems"]]
+        assert "status 3: no luck" in messages[1]
         assert "hook failed" in one.log()
         assert two.problems() == []
 

@@ -19,7 +19,7 @@ HOME = IPv4Network("192.168.1.0/24")
 networks = st.sampled_from(
     [HOME, IPv4Network("192.168.1.16/28"), IPv4Network("10.0.0.0/12"), IPv4Network("10.9.8.7/32")]
 )
-places = st.builds(Share, networks, st.sampled_from(["bern", "oslo", "rome"]))
+locations = st.builds(Share, networks, st.sampled_from(["bern", "oslo", "rome"]))
 nodes = [NodeKey(bytes([number]) * 32) for number in range(5)]
 
 
@@ -34,8 +34,8 @@ def settled(
 
 
 @QUICK
-@given(st.dictionaries(st.sampled_from(nodes), st.sets(places, max_size=4), min_size=1))
-def test_after_a_partition_each_place_has_one_range_and_no_two_places_share_one(wanted) -> None:
+@given(st.dictionaries(st.sampled_from(nodes), st.sets(locations, max_size=4), min_size=1))
+def test_after_a_partition_each_location_has_a_range_of_its_own(wanted) -> None:
     # On each side of the partition, nodes chose ranges without knowing those of the others.
     apart = {node: with_ranges(shares, {}) for node, shares in wanted.items()}
     found = settled(wanted, apart)

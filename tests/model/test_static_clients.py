@@ -52,27 +52,27 @@ lists = st.lists(clients, max_size=8, unique_by=(lambda each: each.name, lambda 
 
 @QUICK
 @given(lists)
-def test_static_clients_are_read_as_they_were_written(said: tuple[StaticClient, ...]) -> None:
-    assert read_clients([client.fields() for client in said]) == said
+def test_static_clients_are_read_as_they_were_written(published: tuple[StaticClient, ...]) -> None:
+    assert read_clients([client.fields() for client in published]) == published
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
-    found = static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, body(said))}, WALL)
-    assert {client for _, client in found.values()} == set(still_valid(said, WALL))
+    found = static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, body(published))}, WALL)
+    assert {client for _, client in found.values()} == set(still_valid(published, WALL))
     assert all(overlay_address(mesh, client.wireguard) == address for address, (_, client) in found.items())
 
 
 @QUICK
 @given(st.binary(max_size=200))
-def test_a_malformed_annex_admits_no_static_client(said: bytes) -> None:
+def test_a_malformed_annex_admits_no_static_client(published: bytes) -> None:
     world = Meshes("a")
     peer = world.add("peer", "a")
     mesh = world["a"].id
-    assert static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, said)}, WALL) == {}
+    assert static_clients(mesh, world.members(mesh), {peer.key: labelled(mesh, peer.key, published)}, WALL) == {}
 
 
-def labelled(mesh: str, node: NodeKey, said: bytes) -> dict[str, Annex]:
-    return {LABEL: annex(mesh, node, LABEL, said)}
+def labelled(mesh: str, node: NodeKey, published: bytes) -> dict[str, Annex]:
+    return {LABEL: annex(mesh, node, LABEL, published)}
 
 
 @pytest.mark.parametrize(
@@ -101,11 +101,11 @@ def test_no_two_have_one_name_or_key_and_there_are_not_too_many() -> None:
 # Valid claims.
 
 
-def heard(world: Meshes, said: Mapping[str, tuple[StaticClient, ...]], wall: int = WALL) -> dict[str, str]:
+def valid_clients(world: Meshes, published: Mapping[str, tuple[StaticClient, ...]], wall: int = WALL) -> dict[str, str]:
     """The peer of each valid client, by the client's name."""
     mesh = world["a"].id
     keys = {label: daemon.key for label, daemon in world.daemons.items()}
-    annexes = {keys[label]: labelled(mesh, keys[label], body(them)) for label, them in said.items()}
+    annexes = {keys[label]: labelled(mesh, keys[label], body(them)) for label, them in published.items()}
     found = static_clients(mesh, world.members(mesh), annexes, wall)
     return {client.name: next(label for label in keys if keys[label] == via) for via, client in found.values()}
 
@@ -115,36 +115,36 @@ def test_a_peer_cannot_claim_the_address_of_a_member() -> None:
     world.add("liar", "a")
     victim = world.add("victim", "a")
     key = victim.credentials[world["a"].id].wireguard_key
-    assert heard(world, {"liar": (PHONE, StaticClient("victim", key, WALL + 100))}) == {"phone": "liar"}
+    assert valid_clients(world, {"liar": (PHONE, StaticClient("victim", key, WALL + 100))}) == {"phone": "liar"}
 
 
 def test_of_two_peers_that_name_one_key_the_lower_counts_and_nobody_else_counts_at_all() -> None:
     world = Meshes("a", "b")
     lower, _ = sorted((world.add("one", "a"), world.add("two", "a")), key=lambda daemon: daemon.key)
     world.add("stranger", "b")
-    said = {"one": (PHONE,), "two": (replace(PHONE, name="again"),), "stranger": (LAPTOP,)}
-    (name,) = heard(world, said)
-    assert heard(world, said)[name] == lower.label
-    assert heard(world, {"stranger": (LAPTOP,)}) == {}
+    published = {"one": (PHONE,), "two": (replace(PHONE, name="again"),), "stranger": (LAPTOP,)}
+    (name,) = valid_clients(world, published)
+    assert valid_clients(world, published)[name] == lower.label
+    assert valid_clients(world, {"stranger": (LAPTOP,)}) == {}
 
 
-def test_it_ends_when_it_was_said_to() -> None:
+def test_a_static_client_expires() -> None:
     world = Meshes("a")
     world.add("peer", "a")
-    said = {"peer": (PHONE, LAPTOP)}
-    assert heard(world, said, WALL + 99) == {"phone": "peer", "laptop": "peer"}
-    assert heard(world, said, WALL + 100) == {"laptop": "peer"}
-    assert heard(world, said, WALL + 200) == {}
+    published = {"peer": (PHONE, LAPTOP)}
+    assert valid_clients(world, published, WALL + 99) == {"phone": "peer", "laptop": "peer"}
+    assert valid_clients(world, published, WALL + 100) == {"laptop": "peer"}
+    assert valid_clients(world, published, WALL + 200) == {}
 
 
-def test_others_go_through_the_peer_while_it_says_so() -> None:
+def test_other_members_route_through_the_peer_while_it_lists_the_client() -> None:
     world = Meshes("a")
     peer, other = world.add("peer", "a", PLAIN), world.add("other", "a", PLAIN)
     mesh = world["a"]
     world.wait()
 
-    def routes(daemon: Daemon, *said: StaticClient) -> list[Route]:
-        annexes = {peer.key: labelled(mesh.id, peer.key, body(said))}
+    def routes(daemon: Daemon, *published: StaticClient) -> list[Route]:
+        annexes = {peer.key: labelled(mesh.id, peer.key, body(published))}
         daemon.table.handle(m.AnnexesChanged(mesh.id, 9, annexes), world.now)
         return [route for message in daemon.table.settle(world.now) for route in getattr(message, "routes", ())]
 
@@ -224,7 +224,7 @@ def test_export_lets_a_device_in_and_delete_takes_it_out(tmp_path: Path) -> None
         assert f"Address = {done['address']}/128" in text
         assert f"PublicKey = {one.ask('plan', mesh='home')['public_key']}" in text
 
-        def seen(node: object = None) -> list[str]:
+        def seen() -> list[str]:
             return [row["address"] for row in two.ask("members", mesh="home").get("statics", [])]
 
         wait_for("the other knows of it", lambda: seen() == [done["address"]], 20)

@@ -18,9 +18,9 @@ from smeg.model.load_sharing import part_of
 from smeg.routing.path_vector import PathVector
 from smeg.schedule import Schedule
 
-NEWS = (0.03, 0.5)
+GOSSIP_DELAY = (0.03, 0.5)
 """seconds that a change takes to reach a node."""
-NOTICE = (2.6, 3.5)
+DETECTION_DELAY = (2.6, 3.5)
 """seconds until a death is noticed. After that, it reaches each node as fast as other news."""
 
 
@@ -32,7 +32,7 @@ def key(number: int) -> NodeKey:
     return NodeKey(blake2b(number.to_bytes(4, "big"), digest_size=32).digest())
 
 
-class Box:
+class Router:
     """A daemon."""
 
     def __init__(self, number: int, meshes: Iterable[str], behind: Iterable[IPv6Network] = (), weight: int = 1) -> None:
@@ -46,39 +46,39 @@ class Box:
 
     def start(self) -> None:
         self.table = PathVector(self.key, self.behind, self.weight)
-        self.said: dict[str, dict[IPv6Network, Advertisement]] = {each: {} for each in self.meshes}
+        self.advertised: dict[str, dict[IPv6Network, Advertisement]] = {each: {} for each in self.meshes}
         for each in self.meshes:
-            self.table.join(each, self.place(each), bridged=True)
+            self.table.join(each, self.position(each), bridged=True)
 
     def address(self, of: str) -> IPv6Address:
         host = blake2b(self.key + of.encode(), digest_size=8).digest()
         return IPv6Address(overlay_prefix(of).network_address.packed[:8] + host)
 
-    def place(self, of: str) -> int:
+    def position(self, of: str) -> int:
         return part_of(self.address(of))
 
 
 class World:
-    def __init__(self, seed: int, boxes: Iterable[Box]) -> None:
+    def __init__(self, seed: int, routers: Iterable[Router]) -> None:
         self.random = Random(seed)
-        self.boxes = list(boxes)
-        self.by_key = {box.key: box for box in self.boxes}
-        self.members: dict[str, list[Box]] = {}
-        for box in self.boxes:
-            for each in box.meshes:
-                self.members.setdefault(each, []).append(box)
+        self.routers = list(routers)
+        self.by_key = {router.key: router for router in self.routers}
+        self.members: dict[str, list[Router]] = {}
+        for router in self.routers:
+            for each in router.meshes:
+                self.members.setdefault(each, []).append(router)
         self.overlays = {overlay_prefix(each): each for each in self.members}
         self.now = 0.0
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._count = 0
         self._versions: dict[tuple[str, NodeKey, NodeKey], int] = {}
         self._version = 0
-        self.thinks_dead: dict[NodeKey, set[NodeKey]] = {box.key: set() for box in self.boxes}
+        self.thinks_dead: dict[NodeKey, set[NodeKey]] = {router.key: set() for router in self.routers}
         self.loops: list[str] = []
         self.moved_at = 0.0
         """When a node last changed its choice of paths."""
-        for box in self.boxes:
-            self._settle(box)
+        for router in self.routers:
+            self._settle(router)
 
     def at(self, when: float, what: Callable[[], None]) -> None:
         self._count += 1
@@ -98,77 +98,77 @@ class World:
 
     # Events.
 
-    def _settle(self, box: Box) -> None:
-        if not box.alive:
+    def _settle(self, router: Router) -> None:
+        if not router.alive:
             return
         schedule = Schedule(self.now)
-        changed = box.table.settle(schedule)
+        changed = router.table.settle(schedule)
         if changed:
             self.moved_at = self.now
-            self._look_for_loops(box, changed)
+            self._record_loops(router, changed)
         if schedule.deadline is not None:
-            self.at(schedule.deadline, lambda: self._settle(box))
-        for each in box.meshes:
-            said = box.said[each]
-            advertisements = {prefix: box.table.advertisement(each, prefix) for prefix in changed}
+            self.at(schedule.deadline, lambda: self._settle(router))
+        for each in router.meshes:
+            advertised = router.advertised[each]
+            advertisements = {prefix: router.table.advertisement(each, prefix) for prefix in changed}
             news = {
                 prefix: advertisement
                 for prefix, advertisement in advertisements.items()
-                if advertisement != said.get(prefix)
+                if advertisement != advertised.get(prefix)
             }
             if news:
-                kept = {prefix: advertisement for prefix, advertisement in said.items() if prefix not in news}
-                box.said[each] = kept | {
+                kept = {prefix: advertisement for prefix, advertisement in advertised.items() if prefix not in news}
+                router.advertised[each] = kept | {
                     prefix: advertisement for prefix, advertisement in news.items() if advertisement is not None
                 }
                 self._version += 1
                 for other in self.members[each]:
-                    if other is not box:
-                        self._tell(each, box, other, box.said[each], self._version)
+                    if other is not router:
+                        self._send(each, router, other, router.advertised[each], self._version)
 
-    def _tell(self, each: str, box: Box, other: Box, advertisements: Advertisements, version: int) -> None:
+    def _send(self, each: str, router: Router, other: Router, advertisements: Advertisements, version: int) -> None:
         def arrive() -> None:
-            known = (each, box.key, other.key)
+            known = (each, router.key, other.key)
             if other.alive and self._versions.get(known, 0) < version:
                 self._versions[known] = version
-                if box.key not in self.thinks_dead[other.key]:
-                    other.table.receive(each, box.key, advertisements)
+                if router.key not in self.thinks_dead[other.key]:
+                    other.table.receive(each, router.key, advertisements)
                     self._settle(other)
 
-        self.at(self.now + self.random.uniform(*NEWS), arrive)
+        self.at(self.now + self.random.uniform(*GOSSIP_DELAY), arrive)
 
-    def kill(self, box: Box) -> None:
-        box.alive = False
-        when = self.now + self.random.uniform(*NOTICE)
-        for other in {member for each in box.meshes for member in self.members[each]} - {box}:
-            self.at(when + self.random.uniform(*NEWS), lambda other=other: self._miss(other, box))  # type: ignore[misc]
+    def kill(self, router: Router) -> None:
+        router.alive = False
+        when = self.now + self.random.uniform(*DETECTION_DELAY)
+        for other in {member for each in router.meshes for member in self.members[each]} - {router}:
+            self.at(when + self.random.uniform(*GOSSIP_DELAY), lambda other=other: self._notice_death(other, router))  # type: ignore[misc]
 
-    def _miss(self, other: Box, box: Box) -> None:
-        if box.alive or not other.alive:
+    def _notice_death(self, other: Router, router: Router) -> None:
+        if router.alive or not other.alive:
             return
-        self.thinks_dead[other.key].add(box.key)
-        for each in {*box.meshes} & {*other.meshes}:
-            other.table.receive(each, box.key, {})
+        self.thinks_dead[other.key].add(router.key)
+        for each in {*router.meshes} & {*other.meshes}:
+            other.table.receive(each, router.key, {})
         self._settle(other)
 
-    def start(self, box: Box) -> None:
-        box.alive = True
-        box.start()
-        self.thinks_dead[box.key] = {other.key for other in self.boxes if not other.alive}
-        for each in box.meshes:
+    def start(self, router: Router) -> None:
+        router.alive = True
+        router.start()
+        self.thinks_dead[router.key] = {other.key for other in self.routers if not other.alive}
+        for each in router.meshes:
             for other in self.members[each]:
-                if other is not box and other.alive:
-                    self.thinks_dead[other.key].discard(box.key)
+                if other is not router and other.alive:
+                    self.thinks_dead[other.key].discard(router.key)
                     self._version += 1
-                    self._tell(each, other, box, other.said[each], self._version)
-        self._settle(box)
+                    self._send(each, other, router, other.advertised[each], self._version)
+        self._settle(router)
 
     # Observations.
 
-    def walk(self, box: Box, to: str, part: int) -> list[Box]:
-        """The boxes that a packet from here to a part of a mesh passes. The last one is in that mesh, is dead, or knows
-        no further path. If there is a loop, the last one is also an earlier one."""
-        passed = [box]
+    def walk(self, router: Router, to: str, part: int) -> list[Router]:
+        """The routers that a packet from here to a part of a mesh passes. The last one is in that mesh, is dead, or
+        knows no further path. If there is a loop, the last one is also an earlier one."""
+        passed = [router]
         while to not in passed[-1].meshes and passed[-1].alive:
             taken = passed[-1].table.chosen(overlay_prefix(to))
             via = next((one.via for one in taken if one.mask >> part & 1), None)
@@ -179,12 +179,12 @@ class World:
                 break
         return passed
 
-    def arrives(self, passed: list[Box], to: str) -> bool:
+    def arrives(self, passed: list[Router], to: str) -> bool:
         return to in passed[-1].meshes and passed[-1].alive
 
-    def _look_for_loops(self, box: Box, changed: set[IPv6Network]) -> None:
+    def _record_loops(self, router: Router, changed: set[IPv6Network]) -> None:
         for prefix in sorted(changed & self.overlays.keys()):
-            for part in [one.mask.bit_length() - 1 for one in box.table.chosen(prefix)]:
-                passed = self.walk(box, self.overlays[prefix], part)
+            for part in [one.mask.bit_length() - 1 for one in router.table.chosen(prefix)]:
+                passed = self.walk(router, self.overlays[prefix], part)
                 if passed[-1] in passed[:-1]:
                     self.loops.append(f"{self.now:.3f}: {[each.number for each in passed]}")

@@ -6,7 +6,7 @@ or `wait`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv6Address, IPv6Network
 from typing import cast
@@ -16,7 +16,6 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey, node_key
-from smeg.documents.records import Route
 from smeg.documents.signing import document_hash
 from smeg.model import ipv4, shares
 from smeg.model.advertised_routes import Advertisement
@@ -46,7 +45,7 @@ class Daemon:
     problems: dict[str, list[str]] = field(default_factory=dict)
     """The codes of the current problems, by mesh."""
     admitted: dict[str, tuple[bytes, ...]] = field(default_factory=dict)
-    """The daemon's own certificates that it was told of, by mesh id."""
+    """The daemon's own certificates that it has received, by mesh id."""
     alive: bool = True
 
     @property
@@ -58,8 +57,10 @@ class Daemon:
 
     def vias(self, mesh: MadeMesh, own: bool = False) -> dict[IPv6Network, NodeKey]:
         """The member through which each prefix is reached in a mesh."""
-        said = self.routes.get(mesh.id)
-        routes: tuple[Route, ...] = () if said is None else said.own_routes if own else said.routes
+        message = self.routes.get(mesh.id)
+        if message is None:
+            return {}
+        routes = message.own_routes if own else message.routes
         assert len({route.prefix for route in routes}) == len(routes)
         return {route.prefix: route.via for route in routes}
 
@@ -99,10 +100,10 @@ class Meshes:
         for mesh in names:
             members = self.members(mesh)
             for daemon in self._living(mesh):
-                self._tell(daemon, m.MembersChanged(mesh, self._version, members))
-                self._tell(daemon, m.LivenessChanged(mesh, self._version, 1, None, dead))
+                self._deliver(daemon, m.MembersChanged(mesh, self._version, members))
+                self._deliver(daemon, m.LivenessChanged(mesh, self._version, 1, None, dead))
                 self._admit(daemon, mesh)
-                self._tell(daemon, m.MeshStarted(mesh, names[mesh], "", "smeg0"))
+                self._deliver(daemon, m.MeshStarted(mesh, names[mesh], "", "smeg0"))
         for _ in range(50):
             if self._round():
                 continue
@@ -116,29 +117,29 @@ class Meshes:
         self.now += seconds
         self.settle()
 
-    def say(self, mesh: str, author: NodeKey, annexes: Iterable[Annex]) -> None:
-        """Publish these annexes of a node in place of its earlier ones."""
-        self.annexes[mesh][author] = {annex.label: annex for annex in annexes}
+    def publish(self, mesh: str, author: NodeKey, by_label: Mapping[str, bytes]) -> None:
+        """Publish annexes with these bodies, instead of the earlier ones of their author."""
+        self.annexes[mesh][author] = {label: annex(mesh, author, label, body) for label, body in by_label.items()}
 
     def _admit(self, daemon: Daemon, mesh: str) -> None:
         certificates = tuple(daemon.credentials[mesh].certificates)
         if daemon.admitted.get(mesh) != certificates:
             daemon.admitted[mesh] = certificates
-            self._tell(daemon, m.Admitted(mesh, certificates))
+            self._deliver(daemon, m.Admitted(mesh, certificates))
 
     def _living(self, mesh: str) -> list[Daemon]:
         return [daemon for daemon in self.daemons.values() if daemon.alive and mesh in daemon.credentials]
 
-    def _tell(self, daemon: Daemon, message: object) -> None:
+    def _deliver(self, daemon: Daemon, message: object) -> None:
         assert isinstance(message, m.MembersChanged | m.LivenessChanged | m.Admitted | m.MeshStarted | m.AnnexesChanged)
-        said = daemon.table.handle(message, self.now)
-        daemon.alarms += [alarm for alarm in said if isinstance(alarm, m.Alarm)]
+        out = daemon.table.handle(message, self.now)
+        daemon.alarms += [alarm for alarm in out if isinstance(alarm, m.Alarm)]
 
     def _round(self) -> bool:
-        spoke = False
-        for mesh, said in self.annexes.items():
+        has_published = False
+        for mesh, annexes in self.annexes.items():
             for daemon in self._living(mesh):
-                self._tell(daemon, m.AnnexesChanged(mesh, 1, dict(said)))
+                self._deliver(daemon, m.AnnexesChanged(mesh, 1, dict(annexes)))
         for daemon in self.daemons.values():
             for message in daemon.table.settle(self.now) if daemon.alive else ():
                 match message:
@@ -146,23 +147,23 @@ class Meshes:
                         daemon.routes[message.mesh] = message
                     case m.AdvertisementsChanged():
                         daemon.advertisements[message.mesh] = message
-                        spoke |= self._publish(daemon, message)
+                        has_published |= self._publish(daemon, message)
                     case m.Alarm():
                         daemon.alarms.append(message)
                     case m.RouteProblems(mesh):
                         daemon.problems[mesh] = [problem.code for problem in message.problems]
-        return spoke
+        return has_published
 
-    def _publish(self, daemon: Daemon, said: m.AdvertisementsChanged) -> bool:
-        found = bodies(said.mesh, said.advertisements, said.foreign_proofs, secret(f"person/{daemon.label}"))
-        if said.number:
-            found[ipv4.LABEL] = ipv4.body(said.number)
-        if said.shares or said.ipv4_for_all:
-            found[shares.LABEL] = shares.body(said.shares)
-        before = self.annexes[said.mesh].get(daemon.key, {})
+    def _publish(self, daemon: Daemon, message: m.AdvertisementsChanged) -> bool:
+        found = bodies(message.mesh, message.advertisements, message.foreign_proofs, secret(f"person/{daemon.label}"))
+        if message.number:
+            found[ipv4.LABEL] = ipv4.body(message.number)
+        if message.shares or message.ipv4_for_all:
+            found[shares.LABEL] = shares.body(message.shares)
+        before = self.annexes[message.mesh].get(daemon.key, {})
         if {label: annex.body for label, annex in before.items()} == found:
             return False
-        self.say(said.mesh, daemon.key, [annex(said.mesh, daemon.key, label, body) for label, body in found.items()])
+        self.publish(message.mesh, daemon.key, found)
         return True
 
 
@@ -210,8 +211,6 @@ def forge(world: Meshes, liar: Daemon, *advertisements: Advertisement, credentia
     mesh = world["a"].id
     own: Credentials = {(mesh, liar.key): tuple(liar.credentials[mesh].certificates)}
     seed = secret(f"person/{liar.label}")
-    said = bodies(
-        mesh, {advertisement.prefix: advertisement for advertisement in advertisements}, own | (credentials or {}), seed
-    )
+    by_prefix = {advertisement.prefix: advertisement for advertisement in advertisements}
     mute(world, liar)
-    world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in said.items()])
+    world.publish(mesh, liar.key, bodies(mesh, by_prefix, own | (credentials or {}), seed))

@@ -19,7 +19,7 @@ from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST
 from tests.builders import QUICK, WALL, MadeMesh, grant, secret
-from tests.routing.routed_meshes import BRIDGE, Credentials, Daemon, Meshes, annex, forge, mute
+from tests.routing.routed_meshes import BRIDGE, Credentials, Daemon, Meshes, forge, mute
 
 LAN = IPv6Network("2001:db8:1::/48")
 WIDE = grant(prefixes=("::/0",))
@@ -40,9 +40,7 @@ def parts_of(prefix: IPv6Network) -> list[IPv6Network]:
 
 @pytest.mark.parametrize("which", range(5))
 @pytest.mark.parametrize("first", ["liar", "bridge"])
-def test_a_member_draws_nothing_that_is_for_another_mesh_whatever_its_certificate_allows(
-    which: int, first: str
-) -> None:
+def test_a_member_cannot_attract_traffic_for_another_mesh(which: int, first: str) -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     liar = world.add("liar", "a", given=WIDE)
@@ -60,7 +58,7 @@ def test_a_member_draws_nothing_that_is_for_another_mesh_whatever_its_certificat
     assert one.vias(world["a"]) == {overlay: world.daemons["bridge"].key}
 
 
-def test_a_member_draws_nothing_that_is_for_another_member() -> None:
+def test_a_member_cannot_attract_traffic_for_another_member() -> None:
     world = Meshes("a")
     one, other = world.add("one", "a"), world.add("other", "a")
     liar = world.add("liar", "a", given=WIDE)
@@ -78,10 +76,10 @@ def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refu
     world = Meshes("a", "b")
     one = world.add("one", "a")
     liar = world.add("liar", "ab", given=WIDE)
-    place, b = part_of(liar.address(world["a"])), world["b"].id
+    position, b = part_of(liar.address(world["a"])), world["b"].id
     paths = (
-        AdvertisedRoute((Hop(b, liar.key, 0, place, mask=1),)),
-        AdvertisedRoute((Hop("", liar.key, 0, place, mask=2),)),
+        AdvertisedRoute((Hop(b, liar.key, 0, position, mask=1),)),
+        AdvertisedRoute((Hop("", liar.key, 0, position, mask=2),)),
     )
     credentials: Credentials = {(b, liar.key): tuple(liar.credentials[b].certificates)}
     forge(world, liar, Advertisement(overlay_prefix(b), paths), credentials=credentials)
@@ -94,7 +92,7 @@ def test_an_advertisement_that_mixes_paths_into_a_mesh_and_behind_a_node_is_refu
 
 
 @pytest.mark.parametrize("label", ["2001:db8:1::%1/48", "2001:db8:1::%a b/48", "2001:DB8:1::/48", "2001:db8:1::5/48"])
-def test_a_prefix_that_is_written_otherwise_is_none(label: str) -> None:
+def test_a_prefix_that_is_not_in_normal_form_is_ignored(label: str) -> None:
     world = Meshes("a")
     one = world.add("one", "a")
     liar = world.add("liar", "a", given=WIDE)
@@ -102,7 +100,7 @@ def test_a_prefix_that_is_written_otherwise_is_none(label: str) -> None:
     mesh = world["a"].id
     path = sign_route(behind(liar, world["a"], LAN).routes[0], LAN, mesh, secret("person/liar"))
     mute(world, liar)
-    world.say(mesh, liar.key, [annex(mesh, liar.key, f"offer:{label}", pack_routes([path]))])
+    world.publish(mesh, liar.key, {f"offer:{label}": pack_routes([path])})
     world.settle()
     assert one.vias(world["a"]) == {}
 
@@ -133,7 +131,7 @@ BODIES = st.one_of(
 
 @settings(QUICK, max_examples=15)
 @given(st.dictionaries(LABELS, BODIES, max_size=6))
-def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(said: dict[str, bytes]) -> None:
+def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(by_label: dict[str, bytes]) -> None:
     world = Meshes("a", "b")
     one = world.add("one", "a")
     world.add("bridge", "ab", BRIDGE)
@@ -142,7 +140,7 @@ def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(said: dict[str, bytes
     before = one.vias(world["a"])
     mesh = world["a"].id
     mute(world, liar)
-    world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in said.items()])
+    world.publish(mesh, liar.key, by_label)
     world.settle()
     assert one.vias(world["a"]) == before
 
@@ -152,23 +150,23 @@ def test_arbitrary_annexes_of_a_member_cost_nobody_a_route(said: dict[str, bytes
 
 def junk(world: Meshes, liar: Daemon, count: int) -> dict[str, bytes]:
     """The annexes of a member that has created many meshes of its own, in which nobody else is a member."""
-    mesh, place = world["a"].id, part_of(liar.address(world["a"]))
+    mesh, position = world["a"].id, part_of(liar.address(world["a"]))
     advertisements: dict[IPv6Network, Advertisement] = {}
     credentials: Credentials = {(mesh, liar.key): tuple(liar.credentials[mesh].certificates)}
     for number in range(count):
         made = MadeMesh(f"{liar.label} {number}", persons=True)
         credentials[made.id, liar.key] = tuple(made.founder(liar.label).certificates)
         prefix = overlay_prefix(made.id)
-        advertisements[prefix] = Advertisement(prefix, (AdvertisedRoute((Hop(made.id, liar.key, 3, place),)),))
+        advertisements[prefix] = Advertisement(prefix, (AdvertisedRoute((Hop(made.id, liar.key, 3, position),)),))
     return bodies(mesh, advertisements, credentials, secret(f"person/{liar.label}"))
 
 
-def look(world: Meshes, daemon: Daemon) -> dict[IPv6Network, NodeKey]:
+def routes_after_settling(world: Meshes, daemon: Daemon) -> dict[IPv6Network, NodeKey]:
     """Let only this daemon process the current annexes. Returns its routes in mesh a."""
     daemon.table.handle(m.Tick(), world.now)
-    for said in daemon.table.settle(world.now):
-        if isinstance(said, m.RoutesChanged):
-            daemon.routes[said.mesh] = said
+    for message in daemon.table.settle(world.now):
+        if isinstance(message, m.RoutesChanged):
+            daemon.routes[message.mesh] = message
     return daemon.vias(world["a"])
 
 
@@ -179,27 +177,27 @@ def test_a_member_that_keeps_changing_its_advertisements_is_read_ever_later_and_
     world.add("bridge", "ab", BRIDGE)
     mute(world, liar)
     world.settle()
-    mesh, said = world["a"].id, junk(world, liar, 2)
+    mesh, by_label = world["a"].id, junk(world, liar, 2)
     big = bytes(6000)
     rounds = int(CHECK_BURST / 1_000_000) + 5
     for number in range(rounds):
         # One certificate fewer each time, so that all of them have to be read again.
         credentials = {f"paper:{index}": big + bytes([index]) for index in range(200 - number)}
-        found = {**said, **credentials, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
+        found = {**by_label, **credentials, "offer:2001:db8:77::/48": bytes([number + 1]) * 5000}
         found |= {f"offer:2001:db8:{index:x}::/48": bytes([number + 1]) * 5600 for index in range(100, 230)}
-        world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in found.items()])
+        world.publish(mesh, liar.key, found)
         one.table.handle(m.AnnexesChanged(mesh, number, dict(world.annexes[mesh])), world.now)
-        look(world, one)
+        routes_after_settling(world, one)
     due = one.table.next_deadline()
     assert due is not None
     assert due > world.now
-    assert len(look(world, one)) == 3
+    assert len(routes_after_settling(world, one)) == 3
     # When the member has been calm for a while, its latest annexes count.
-    world.say(mesh, liar.key, [])
+    world.publish(mesh, liar.key, {})
     world.settle()
     assert len(one.vias(world["a"])) == 3
     world.now = due + 60.0
-    assert look(world, one).keys() == {overlay_prefix(world["b"].id)}
+    assert routes_after_settling(world, one).keys() == {overlay_prefix(world["b"].id)}
 
 
 def test_a_member_that_keeps_inventing_meshes_takes_no_room_from_others() -> None:
@@ -209,8 +207,8 @@ def test_a_member_that_keeps_inventing_meshes_takes_no_room_from_others() -> Non
     mesh, into, most = world["a"].id, world["b"].id, 60
     for liar in [world.add(f"liar {number}", "a") for number in range(3)]:
         mute(world, liar)
-        said = junk(world, liar, 20)
-        world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in said.items()])
+        by_label = junk(world, liar, 20)
+        world.publish(mesh, liar.key, by_label)
     world.settle()
     advertisements = bridge.advertisements[into].advertisements
     chosen = choose(into, advertisements, bridge.advertisements[into].foreign_proofs, most)
@@ -224,7 +222,7 @@ PATHS = st.lists(st.integers(1, 4).map(lambda number: NodeKey(bytes([number]) * 
 
 @QUICK
 @given(st.lists(PATHS, max_size=12), st.integers(0, 12))
-def test_room_goes_in_turn_to_those_from_whom_offers_are_heard(paths: list[list[NodeKey]], most: int) -> None:
+def test_each_neighbour_gets_an_equal_share_of_the_annexes(paths: list[list[NodeKey]], most: int) -> None:
     mesh, own = MadeMesh("a").id, NodeKey(bytes(32))
     signed = [AdvertisedRoute(tuple(Hop(mesh, node, 0, 0) for node in [*path, own])) for path in paths]
     advertisements = {
@@ -232,10 +230,10 @@ def test_room_goes_in_turn_to_those_from_whom_offers_are_heard(paths: list[list[
     }
     chosen = choose(mesh, advertisements, {}, most)
     assert len(chosen.advertisements) == min(len(advertisements), most) == len(advertisements) - chosen.left_out
-    heard_from = {prefix: advertisement.routes[0].hops[-2].node for prefix, advertisement in advertisements.items()}
-    has = Counter(heard_from[prefix] for prefix in chosen.advertisements)
+    neighbours = {prefix: advertisement.routes[0].hops[-2].node for prefix, advertisement in advertisements.items()}
+    has = Counter(neighbours[prefix] for prefix in chosen.advertisements)
     for prefix in advertisements.keys() - chosen.advertisements.keys():
-        assert max(has.values(), default=0) <= has[heard_from[prefix]] + 1
+        assert max(has.values(), default=0) <= has[neighbours[prefix]] + 1
 
 
 def test_a_thousand_false_offers_make_one_alarm_and_the_same_again_none() -> None:
@@ -246,8 +244,8 @@ def test_a_thousand_false_offers_make_one_alarm_and_the_same_again_none() -> Non
     mesh = world["a"].id
     false = {f"offer:2001:db8:{number:x}::/48": b"nothing" for number in range(1000)}
     for extra in ("x", "y"):
-        said = {**false, extra: b"something else"}
-        world.say(mesh, liar.key, [annex(mesh, liar.key, label, body) for label, body in said.items()])
+        by_label = {**false, extra: b"something else"}
+        world.publish(mesh, liar.key, by_label)
         world.settle()
     assert len(one.alarms) == 1
 
@@ -288,15 +286,15 @@ def test_a_route_that_expires_without_any_message_ends_within_a_minute_and_retur
     wall = WALL
     one.table._wall = lambda: wall
 
-    def look_again() -> dict[IPv6Network, NodeKey]:
+    def routes_at_next_deadline() -> dict[IPv6Network, NodeKey]:
         due = one.table.next_deadline()
         assert due is not None
         assert due <= world.now + 60.0
         world.now = due
-        return look(world, one)
+        return routes_after_settling(world, one)
 
     assert len(one.vias(world["a"])) == 1
     wall = WALL + 200
-    assert look_again() == {}
+    assert routes_at_next_deadline() == {}
     wall = WALL
-    assert len(look_again()) == 1
+    assert len(routes_at_next_deadline()) == 1

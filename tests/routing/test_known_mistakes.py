@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from ipaddress import IPv6Network
 
 from hypothesis import given
@@ -27,8 +26,8 @@ HOME = MadeMesh("elsewhere")
 FOUNDER = HOME.founder()
 
 
-def leading(*prefixes: IPv6Network, keen: bool = False) -> RoutePolicy:
-    return RoutePolicy(frozenset(prefixes), general=MeshPolicy(accept_defaults=keen))
+def leading(*prefixes: IPv6Network, accepts_defaults: bool = False) -> RoutePolicy:
+    return RoutePolicy(frozenset(prefixes), general=MeshPolicy(accept_defaults=accepts_defaults))
 
 
 # Exits.
@@ -36,11 +35,11 @@ def leading(*prefixes: IPv6Network, keen: bool = False) -> RoutePolicy:
 
 def test_each_node_chooses_for_itself_among_exits_and_an_exit_chooses_none() -> None:
     world = Meshes("a")
-    exits = {world.add(f"exit {number}", "a", leading(LAN, DEFAULT, keen=True)).key for number in range(3)}
-    seats = [world.add(f"seat {number}", "a", leading(keen=True)) for number in range(12)]
+    exits = {world.add(f"exit {number}", "a", leading(LAN, DEFAULT, accepts_defaults=True)).key for number in range(3)}
+    users = [world.add(f"seat {number}", "a", leading(accepts_defaults=True)) for number in range(12)]
     world.settle()
     for prefix in (LAN, DEFAULT):
-        assert {seat.vias(world["a"])[prefix] for seat in seats} == exits
+        assert {user.vias(world["a"])[prefix] for user in users} == exits
     for daemon in world.daemons.values():
         if daemon.key in exits:
             assert daemon.vias(world["a"]) == {}
@@ -55,30 +54,12 @@ def test_prefixes_that_differ_in_length_alone_are_different_routes() -> None:
     assert one.vias(world["a"]) == {prefix: gate.key for prefix, gate in gates.items()}
 
 
-def test_a_default_route_enters_no_other_mesh_whoever_bridges_and_accepts_it() -> None:
-    world = Meshes("a", "b", "c")
-    keen = replace(BRIDGE, general=MeshPolicy(bridge=True, accept_defaults=True))
-    world.add("exit", "a", replace(keen, behind=frozenset({DEFAULT})))
-    for label, within in (("first", "ab"), ("second", "ab"), ("third", "bc"), ("fourth", "ac")):
-        world.add(label, within, keen)
-    far = [world.add(f"far {each}", each, leading(keen=True)) for each in "bc"]
-    world.settle()
-    for daemon, each in zip(far, "bc", strict=True):
-        assert DEFAULT not in daemon.vias(world[each])
-    advertised = {
-        mesh: advertisements
-        for daemon in world.daemons.values()
-        for mesh, advertisements in daemon.advertisements.items()
-    }
-    assert not any(DEFAULT in advertised[world[each].id].advertisements for each in "bc")
-
-
 # Paths.
 
 
 def test_a_shorter_route_replaces_all_equals_of_the_longer_one_and_they_all_return() -> None:
     world = Meshes("a", "b", "c")
-    seats = [world.add(f"seat {number}", "a") for number in range(12)]
+    users = [world.add(f"seat {number}", "a") for number in range(12)]
     longer = {world.add(f"long {number}", "ab", BRIDGE).key for number in range(3)}
     world.add("on", "bc", BRIDGE)
     short = world.add("short", "ac", BRIDGE)
@@ -87,15 +68,15 @@ def test_a_shorter_route_replaces_all_equals_of_the_longer_one_and_they_all_retu
     to = overlay_prefix(world["c"].id)
 
     def through() -> list[set[NodeKey]]:
-        routes = [seat.vias(world["a"]) for seat in seats]
+        routes = [user.vias(world["a"]) for user in users]
         return [{via for prefix, via in found.items() if prefix.subnet_of(to)} for found in routes]
 
     before = through()
-    assert {path.via for path in seats[0].table.path_vector.candidates(to)} == longer
+    assert {path.via for path in users[0].table.path_vector.candidates(to)} == longer
     assert all(found and found <= longer for found in before)
     short.alive = True
     world.settle()
-    assert through() == [{short.key}] * len(seats)
+    assert through() == [{short.key}] * len(users)
     short.alive = False
     world.settle()
     world.wait()
@@ -124,14 +105,14 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
 def members(*nodes: Node) -> Members:
     ledger = NodeLedger(HOME.id)
     for node in nodes:
-        place = (Endpoint(f"{node.label}.invalid" if "nowhere" in node.label else "192.0.2.9", 51820),)
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), place)).raw])
+        endpoint = (Endpoint(f"{node.label}.invalid" if "nowhere" in node.label else "192.0.2.9", 51820),)
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), endpoint)).raw])
     return ledger.members
 
 
 def resolved(asked: Sequence[Member]) -> list[Endpoint | None]:
-    places = [member.record.wireguard[0] for member in asked]
-    return [None if place.host.endswith(".invalid") else place for place in places]
+    endpoints = [member.record.wireguard[0] for member in asked]
+    return [None if endpoint.host.endswith(".invalid") else endpoint for endpoint in endpoints]
 
 
 def view(own: Node, known: Members, *dead: Node) -> View:
@@ -140,7 +121,7 @@ def view(own: Node, known: Members, *dead: Node) -> View:
 
 @QUICK
 @given(st.sets(st.integers(0, 5), max_size=6))
-def test_whose_endpoint_leads_nowhere_hinders_nobody_else(nowhere: set[int]) -> None:
+def test_an_endpoint_that_does_not_resolve_affects_no_other_member(nowhere: set[int]) -> None:
     others = [HOME.founder(f"{'nowhere' if number in nowhere else 'here'}-{number}") for number in range(6)]
     state = desired_state(view(FOUNDER, members(FOUNDER, *others)), resolved)
     assert state is not None

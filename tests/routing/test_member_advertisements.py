@@ -1,4 +1,4 @@
-"""The annexes of a bridge are judged the same, whether they arrive piece by piece or all at once."""
+"""The annexes of a bridge get the same result, whether they arrive piece by piece or all at once."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.routing.routed_meshes import Meshes, annex, chain
 
 
 @cache
-def said() -> tuple[Meshes, Member, list[Annex], list[Annex]]:
+def published() -> tuple[Meshes, Member, list[Annex], list[Annex]]:
     """The annexes that the bridge from a to the other meshes publishes in a, and variants that no honest node would
     publish."""
     world = chain()
@@ -37,10 +37,10 @@ def said() -> tuple[Meshes, Member, list[Annex], list[Annex]]:
 
 @QUICK
 @given(st.data())
-def test_a_bridge_that_changes_what_it_says_is_judged_as_one_that_says_it_for_the_first_time(
+def test_incremental_checks_give_the_same_result_as_a_fresh_one(
     data: st.DataObject,
 ) -> None:
-    world, member, true, false = said()
+    world, member, true, false = published()
     mesh = world["a"].id
     overlays = frozenset([overlay_prefix(mesh)])
 
@@ -50,11 +50,11 @@ def test_a_bridge_that_changes_what_it_says_is_judged_as_one_that_says_it_for_th
     before = MemberAdvertisements(mesh, member.key, VERIFIER)
     for moment in range(data.draw(st.integers(1, 6))):
         without = data.draw(st.sets(st.sampled_from(range(len(true))), max_size=2))
-        chosen = [one for place, one in enumerate(true) if place not in without]
-        stands = {one.label: one for one in chosen + data.draw(st.lists(st.sampled_from(false), max_size=2))}
-        anew = MemberAdvertisements(mesh, member.key, VERIFIER)
-        for verified in (before, anew):
-            verified.check(member, stands, overlays, here, WALL, float(moment))
-        assert before.advertisements == anew.advertisements
-        assert before.until == anew.until
-        assert before.problem == anew.problem
+        chosen = [one for index, one in enumerate(true) if index not in without]
+        annexes = {one.label: one for one in chosen + data.draw(st.lists(st.sampled_from(false), max_size=2))}
+        fresh = MemberAdvertisements(mesh, member.key, VERIFIER)
+        for verified in (before, fresh):
+            verified.check(member, annexes, overlays, here, WALL, float(moment))
+        assert before.advertisements == fresh.advertisements
+        assert before.until == fresh.until
+        assert before.problem == fresh.problem

@@ -56,8 +56,8 @@ def lie(prefix: str, hop_mesh: str, given: Grant) -> tuple[Daemon, Meshes]:
     liar = world.add("liar", "a", given=given)
     named = overlay_prefix(world["b"].id) if prefix == "b" else IPv6Network(prefix)
     mesh = world["b"].id if hop_mesh else ""
-    place = part_of(liar.address(world["a"]))
-    forge(world, liar, Advertisement(named, (AdvertisedRoute((Hop(mesh, liar.key, 3, place),)),)))
+    position = part_of(liar.address(world["a"]))
+    forge(world, liar, Advertisement(named, (AdvertisedRoute((Hop(mesh, liar.key, 3, position),)),)))
     world.settle()
     return one, world
 
@@ -84,7 +84,7 @@ def test_an_advertisement_that_is_not_allowed_or_not_proven_changes_nothing_and_
     assert {alarm.problem.code for alarm in one.alarms} == {"route-refused"}
     assert "liar" in one.alarms[0].problem.message
     assert one.problems == {world["a"].id: ["route-refused"]}
-    world.say(world["a"].id, world.daemons["liar"].key, [])
+    world.publish(world["a"].id, world.daemons["liar"].key, {})
     world.settle()
     assert one.problems == {world["a"].id: []}
 
@@ -94,8 +94,8 @@ def test_a_prefix_inside_the_overlay_of_another_own_mesh_is_refused() -> None:
     inside = IPv6Network((overlay_prefix(world["b"].id).network_address, 80))
     two = world.add("two", "ab")
     liar = world.add("liar", "a", given=grant(prefixes=("fd00::/8",)))
-    place = part_of(liar.address(world["a"]))
-    forge(world, liar, Advertisement(inside, (AdvertisedRoute((Hop("", liar.key, 3, place),)),)))
+    position = part_of(liar.address(world["a"]))
+    forge(world, liar, Advertisement(inside, (AdvertisedRoute((Hop("", liar.key, 3, position),)),)))
     world.settle()
     assert inside not in two.vias(world["a"])
     assert {alarm.problem.code for alarm in two.alarms} == {"route-refused"}
@@ -104,7 +104,7 @@ def test_a_prefix_inside_the_overlay_of_another_own_mesh_is_refused() -> None:
 # Default routes.
 
 
-def test_the_default_route_is_taken_by_who_wants_it_and_never_passed_on() -> None:
+def test_the_default_route_is_used_only_if_accepted_and_never_passed_on() -> None:
     world = Meshes("a", "b")
     willing = RoutePolicy(general=MeshPolicy(accept_defaults=True))
     gate = world.add("exit", "a", leading(DEFAULT))
@@ -116,9 +116,10 @@ def test_the_default_route_is_taken_by_who_wants_it_and_never_passed_on() -> Non
     assert keen.vias(world["a"])[DEFAULT] == gate.key
     assert DEFAULT not in world.daemons["shy"].vias(world["a"])
     assert DEFAULT not in far.vias(world["b"])
+    assert DEFAULT not in world.daemons["bridge"].advertisements[world["b"].id].advertisements
 
 
-def test_an_exit_without_permission_is_none() -> None:
+def test_an_exit_without_permission_is_not_advertised() -> None:
     world = Meshes("a")
     gate = world.add("exit", "a", leading(DEFAULT), given=grant(prefixes=("::/0",)))
     keen = world.add("keen", "a", RoutePolicy(general=MeshPolicy(accept_defaults=True)))

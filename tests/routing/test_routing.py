@@ -17,11 +17,10 @@ from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD
 from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
-from tests.builders import WALL, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain
 
 
-def test_a_route_over_three_bridges_is_found_and_proven_to_who_knows_none_of_them() -> None:
+def test_a_route_over_three_bridges_is_found_and_proven() -> None:
     world = chain()
     one, four = world.daemons["one"], world.daemons["four"]
     assert one.vias(world["a"]) == {overlay_prefix(world[each].id): world.daemons["ab"].key for each in "bcd"}
@@ -36,51 +35,51 @@ def test_routes_that_change_twice_in_a_moment_are_sent_at_once_and_then_once_mor
     world = chain()
     one, mesh, annexes = world.daemons["one"], world["a"].id, world.annexes[world["a"].id]
 
-    def told(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[int]:
+    def receive(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[int]:
         one.table.handle(m.AnnexesChanged(mesh, 1, annexes), now)
-        return [len(said.routes) for said in one.table.settle(now) if isinstance(said, m.RoutesChanged)]
+        return [len(message.routes) for message in one.table.settle(now) if isinstance(message, m.RoutesChanged)]
 
     world.now += 1.0
     nothing: dict[NodeKey, dict[str, Annex]] = {}
-    assert told(nothing, world.now) == [0]
-    assert told(annexes, world.now + ROUTES_INTERVAL / 4) == []
-    assert told(nothing, world.now + ROUTES_INTERVAL / 3) == []
-    assert told(annexes, world.now + ROUTES_INTERVAL / 2) == []
+    assert receive(nothing, world.now) == [0]
+    assert receive(annexes, world.now + ROUTES_INTERVAL / 4) == []
+    assert receive(nothing, world.now + ROUTES_INTERVAL / 3) == []
+    assert receive(annexes, world.now + ROUTES_INTERVAL / 2) == []
     assert one.table.next_deadline() == world.now + ROUTES_INTERVAL
-    assert told(annexes, world.now + ROUTES_INTERVAL) == [3]
-    assert told(nothing, world.now + 3 * ROUTES_INTERVAL) == [0]
+    assert receive(annexes, world.now + ROUTES_INTERVAL) == [3]
+    assert receive(nothing, world.now + 3 * ROUTES_INTERVAL) == [0]
 
 
 def test_an_advertisement_waits_for_the_own_device_and_a_withdrawal_for_nobody() -> None:
     world = chain()
     bridge, into, out_of = world.daemons["ab"], world["a"].id, world["b"].id
     far = overlay_prefix(world["d"].id)
-    heard = dict(world.annexes[out_of])
-    near_only = dict(heard)
+    received = dict(world.annexes[out_of])
+    near_only = dict(received)
     near_only[world.daemons["bc"].key] = {
-        label: annex for label, annex in heard[world.daemons["bc"].key].items() if label != f"offer:{far}"
+        label: annex for label, annex in received[world.daemons["bc"].key].items() if label != f"offer:{far}"
     }
 
-    def told(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[tuple[type[object], bool]]:
+    def receive(annexes: dict[NodeKey, dict[str, Annex]], now: float) -> list[tuple[type[object], bool]]:
         bridge.table.handle(m.AnnexesChanged(out_of, 1, annexes), now)
         found: list[tuple[type[object], bool]] = []
-        for said in bridge.table.settle(now):
-            match said:
+        for message in bridge.table.settle(now):
+            match message:
                 case m.RoutesChanged(mesh) if mesh == out_of:
-                    found.append((m.RoutesChanged, far in {route.prefix for route in said.routes}))
+                    found.append((m.RoutesChanged, far in {route.prefix for route in message.routes}))
                 case m.AdvertisementsChanged(mesh) if mesh == into:
-                    found.append((m.AdvertisementsChanged, far in said.advertisements))
+                    found.append((m.AdvertisementsChanged, far in message.advertisements))
         return found
 
-    told({}, world.now + 1.0)
-    told({}, world.now + 1.0 + HOLD + ROUTES_INTERVAL)
+    receive({}, world.now + 1.0)
+    receive({}, world.now + 1.0 + HOLD + ROUTES_INTERVAL)
     now = world.now + 10.0
-    assert told(near_only, now) == [(m.RoutesChanged, False), (m.AdvertisementsChanged, False)]
-    assert told(heard, now + ROUTES_INTERVAL / 2) == []
+    assert receive(near_only, now) == [(m.RoutesChanged, False), (m.AdvertisementsChanged, False)]
+    assert receive(received, now + ROUTES_INTERVAL / 2) == []
     assert bridge.table.next_deadline() == now + ROUTES_INTERVAL
-    assert told(heard, now + ROUTES_INTERVAL) == [(m.RoutesChanged, True), (m.AdvertisementsChanged, True)]
-    assert told(near_only, now + 3 * ROUTES_INTERVAL / 2) == [(m.AdvertisementsChanged, False)]
-    assert told(near_only, now + 2 * ROUTES_INTERVAL) == [(m.RoutesChanged, False)]
+    assert receive(received, now + ROUTES_INTERVAL) == [(m.RoutesChanged, True), (m.AdvertisementsChanged, True)]
+    assert receive(near_only, now + 3 * ROUTES_INTERVAL / 2) == [(m.AdvertisementsChanged, False)]
+    assert receive(near_only, now + 2 * ROUTES_INTERVAL) == [(m.RoutesChanged, False)]
 
 
 ADVERTISED = [(bridge, mesh) for bridge in ("bc", "cb") for mesh in "cd"]
@@ -108,9 +107,9 @@ def test_a_new_advertisement_matches_the_routes_of_the_own_device(
     world = doubled()
     bridge, into, out_of = world.daemons["ab"], world["a"].id, world["b"].id
     routes, advertisements, now = dict(bridge.routes), dict(bridge.advertisements[into].advertisements), world.now
-    for heard, passed in (*steps, (frozenset(), HOLD), (frozenset(), HOLD)):
+    for received, passed in (*steps, (frozenset(), HOLD), (frozenset(), HOLD)):
         now += passed
-        left_out = {(name, f"offer:{overlay_prefix(world[mesh].id)}") for name, mesh in {*ADVERTISED} - heard}
+        left_out = {(name, f"offer:{overlay_prefix(world[mesh].id)}") for name, mesh in {*ADVERTISED} - received}
         annexes = {
             world.daemons[name].key: {
                 label: annex
@@ -120,11 +119,11 @@ def test_a_new_advertisement_matches_the_routes_of_the_own_device(
             for name in ("bc", "cb")
         }
         bridge.table.handle(m.AnnexesChanged(out_of, 1, annexes), now)
-        for said in bridge.table.settle(now):
-            if isinstance(said, m.RoutesChanged):
-                routes[said.mesh] = said
-            if isinstance(said, m.AdvertisementsChanged) and said.mesh == into:
-                before, advertisements = advertisements, dict(said.advertisements)
+        for message in bridge.table.settle(now):
+            if isinstance(message, m.RoutesChanged):
+                routes[message.mesh] = message
+            if isinstance(message, m.AdvertisementsChanged) and message.mesh == into:
+                before, advertisements = advertisements, dict(message.advertisements)
                 for prefix in (
                     prefix for prefix, advertisement in advertisements.items() if advertisement != before.get(prefix)
                 ):
@@ -216,8 +215,8 @@ def test_bridging_is_a_choice_for_each_mesh() -> None:
     policy = replace(BRIDGE, meshes={"c": MeshPolicy()})
     bridge = world.add("all", "abc", policy)
     world.settle()
-    said = {label: set(bridge.advertisements[world[label].id].advertisements) for label in "abc"}
-    assert said == {"a": {overlay_prefix(world["b"].id)}, "b": {overlay_prefix(world["a"].id)}, "c": set()}
+    advertised = {label: set(bridge.advertisements[world[label].id].advertisements) for label in "abc"}
+    assert advertised == {"a": {overlay_prefix(world["b"].id)}, "b": {overlay_prefix(world["a"].id)}, "c": set()}
 
 
 def test_a_bridge_gets_an_alarm_if_others_bridge_a_mesh_that_it_keeps_apart() -> None:
@@ -243,7 +242,7 @@ def test_a_policy_set_by_mesh_name_does_not_apply_to_another_mesh_of_that_name()
     node.credentials[c] = world["c"].founder("node")
     world.names[c] = "a"
     world.settle()
-    assert {mesh for mesh, said in node.advertisements.items() if said.advertisements} == set()
+    assert {mesh for mesh, message in node.advertisements.items() if message.advertisements} == set()
     assert {(alarm.mesh, alarm.problem.code) for alarm in node.alarms} == {(a, "name-doubled"), (c, "name-doubled")}
     node.table.handle(m.MeshStopped(c), world.now)
     del node.credentials[c]
@@ -285,7 +284,7 @@ def test_a_bridge_beside_another_sends_from_its_own_address_as_any_member_there_
 # The start of a daemon, and expiry.
 
 
-def test_a_daemon_that_comes_back_says_nothing_until_its_meshes_have_started() -> None:
+def test_a_restarted_daemon_advertises_nothing_until_its_meshes_have_started() -> None:
     world = Meshes("a", "b")
     bridge = world.add("bridge", "ab", BRIDGE)
     a, b = world["a"].id, world["b"].id
@@ -294,8 +293,8 @@ def test_a_daemon_that_comes_back_says_nothing_until_its_meshes_have_started() -
     bridge.table.handle(m.MeshStarted(a, "a", "", "smeg0"), 0.0)
     assert not [message for message in bridge.table.settle(0.0) if isinstance(message, m.AdvertisementsChanged)]
     bridge.table.handle(m.MeshStarted(b, "b", "", "smeg1"), 0.5)
-    said = {message.mesh for message in bridge.table.settle(0.5) if isinstance(message, m.AdvertisementsChanged)}
-    assert said == {a, b}
+    meshes = {message.mesh for message in bridge.table.settle(0.5) if isinstance(message, m.AdvertisementsChanged)}
+    assert meshes == {a, b}
 
 
 def test_a_node_without_routes_advertises_an_empty_set_once_it_knows() -> None:
@@ -304,16 +303,3 @@ def test_a_node_without_routes_advertises_an_empty_set_once_it_knows() -> None:
     world.settle()
     assert one.advertisements[world["a"].id].advertisements == {}
     assert one.table.next_deadline() is None
-
-
-def test_an_advertisement_ends_with_the_certificate_that_proves_it() -> None:
-    world = Meshes("a", "b")
-    one = world.add("one", "a")
-    world.add("bridge", "ab", BRIDGE, given=grant(expires=WALL + 100))
-    world.settle()
-    assert len(one.vias(world["a"])) == 1
-    later = WALL + 200
-    one.table._wall = lambda: later
-    one.table.handle(m.Tick(), world.now)
-    world.settle()
-    assert one.vias(world["a"]) == {}

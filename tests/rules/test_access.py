@@ -83,7 +83,7 @@ def test_a_node_lets_in_what_a_simple_model_allows(rules):
 
 @QUICK
 @given(RULES, RULES)
-def test_differences_are_told_exactly_if_anything_changes(before, after):
+def test_every_change_of_access_is_reported(before, after):
     hosts = [entity for entity in ENTITIES if entity.kind in (Kind.MEMBER, Kind.PHONE)]
     pairs = [(source, to) for source, to in product(hosts, ENTITIES) if source is not to]
     changes = any(
@@ -96,8 +96,8 @@ def test_differences_are_told_exactly_if_anything_changes(before, after):
 
 def test_gained_and_lost_access_is_described_in_words():
     after = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp"]}])
-    said = [str(change) for change in differences(None, after, ENTITIES)]
-    assert "lost by cy, phone and web: everything but ssh on web" in said
+    lines = [str(change) for change in differences(None, after, ENTITIES)]
+    assert "lost by cy, phone and web: everything but ssh on web" in lines
     more = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp", "icmp"]}])
     changes = differences(after, more, ENTITIES)
     assert [str(change) for change in changes] == ["gained by cy, phone and web: icmp on web"]

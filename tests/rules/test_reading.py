@@ -72,10 +72,11 @@ def test_a_rule_that_is_not_understood_allows_nothing():
 
 
 @pytest.mark.parametrize(
-    ("text", "said"), [("22", "ssh"), ("22/tcp", "ssh"), ("443", "https"), ("5000", "5000"), ("1-5/udp", "1-5/udp")]
+    ("text", "words"),
+    [("22", "22"), ("22/tcp", "ssh"), ("443", "https"), ("443/tcp", "443/tcp"), ("1-5/udp", "1-5/udp")],
 )
-def test_services_are_named_as_people_know_them(text: str, said: str):
-    assert listed(read_service(text)) in (said, text)
+def test_services_are_named_as_people_know_them(text: str, words: str):
+    assert listed(read_service(text)) == words
 
 
 def test_services_are_united_and_subtracted():
