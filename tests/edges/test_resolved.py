@@ -122,8 +122,8 @@ def test_each_start_of_resolved_gets_one_registration(folder: Path, links: Resol
             for _ in range(2):
                 assert len(register(links, next(times))) == status
                 assert registrations(folder) == start
-        assert register(links, next(times)) == ()
-        assert registrations(folder) == start
+    assert register(links, next(times)) == (), "only the socket file is left"
+    assert registrations(folder) == 2
 
 
 def test_programs_use_resolved_if_it_runs_and_resolv_conf_links_to_its_stub(folder: Path) -> None:

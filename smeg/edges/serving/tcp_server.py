@@ -76,10 +76,6 @@ class TcpServer:
     def connections(self) -> Collection[Connection]:
         return list(self._connections.values())
 
-    def next_deadline(self) -> float | None:
-        timeouts = [connection.since + self._timeout for connection in self.connections]
-        return min([*timeouts, *([self._paused_until] if self._paused_until is not None else [])], default=None)
-
     def tick(self, now: float) -> None:
         self.act(Schedule(now))
 
