@@ -120,7 +120,7 @@ def test_every_key_that_comes_from_a_seed_is_accepted(seed: bytes) -> None:
 
 @QUICK
 @given(st.binary(max_size=40))
-def test_bytes_that_are_no_key_raise_only_the_error_about_others(data: bytes) -> None:
+def test_bytes_that_are_no_key_raise_only_a_remote_error(data: bytes) -> None:
     try:
         key: bytes = check_ed25519(data)
     except RemoteError:
@@ -169,7 +169,7 @@ def test_a_malformed_endpoint_is_refused(text: str) -> None:
 
 @QUICK
 @given(st.text(max_size=60) | st.from_regex(r"[\[\]0-9a-fA-F:.%g-]{1,40}:[0-9]{1,6}", fullmatch=True))
-def test_any_text_is_an_endpoint_that_reads_back_or_an_error_about_others(text: str) -> None:
+def test_any_text_is_an_endpoint_that_reads_back_or_a_remote_error(text: str) -> None:
     try:
         endpoint = parse_endpoint(text)
     except RemoteError:

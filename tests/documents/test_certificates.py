@@ -298,7 +298,7 @@ def test_a_long_line_of_countersigners_is_followed_without_recursion() -> None:
     credentials = dict.fromkeys(FOUNDER.certificates)
     for index in range(400):
         above = replace(node, credentials=node.credentials[-1:])
-        node = MESH.joined(f"line {index % 2}", invite, above, serial=index + 2)
+        node = MESH.joined(f"line {index % 2}", invite, above, serial=index + 2, proven=False)
         credentials |= dict.fromkeys(node.certificates)
     certified = verified(list(credentials), node.credential)
     assert sum(1 for _ in certified.with_ancestors()) == 401

@@ -224,7 +224,7 @@ def test_an_endpoint_that_nobody_can_dial_is_refused(host: str) -> None:
         read_record(seal_record(MESH.id, own, 1, FOUNDER.credential, FOUNDER.identity, FOUNDER.key))
 
 
-def test_the_largest_evict_is_read_and_fits_into_a_gossip_message() -> None:
+def test_the_largest_eviction_is_read_and_fits_into_a_gossip_message() -> None:
     admitted = frozenset(index.to_bytes(8, "big") for index in range(MAX_ADMITTED))
     document = seal_evict(MESH.id, JOINED.key, 1, MESH.admin, MESH.admin_seed, admitted, "r" * 200)
     assert len(document.raw) <= MAX_REMOVE

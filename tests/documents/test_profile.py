@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import MemoryDisk
-from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK, MAX_SERVICES, MAX_TEXTS, NodeProfile, Service, read_profile
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
@@ -53,7 +52,7 @@ def test_a_profile_comes_out_of_a_record_as_it_was_put_in(profile: NodeProfile) 
     assert read_profile(profile.fields()) == profile
 
 
-def test_a_record_that_says_nothing_has_the_bytes_that_it_had_before_there_were_cards() -> None:
+def test_a_record_with_an_empty_profile_has_no_fields_for_it() -> None:
     raw = FOUNDER.record().raw
     assert not any(name in raw for name in (b"alias", b"description", b"services", b"card"))
     assert record_of(FOUNDER.record()).profile is BLANK
@@ -68,7 +67,7 @@ json = st.recursive(
 
 @QUICK
 @given(st.dictionaries(st.sampled_from(["alias", "description", "services"]), json))
-def test_of_whatever_stands_in_their_place_comes_a_profile_or_a_malformed_record(fields: dict[str, Any]) -> None:
+def test_any_field_values_give_a_profile_or_a_malformed_record(fields: dict[str, Any]) -> None:
     try:
         profile = read_record(sealed(fields)).profile
     except RemoteError as error:
@@ -210,11 +209,7 @@ def problems(host: Host) -> list[str]:
     return [problem["code"] for problem in host.dashboard.status(None, 0.0)["problems"]]
 
 
-def key(host: Host) -> NodeKey:
-    return host.key
-
-
-def test_all_members_know_at_once_what_a_node_says_and_it_survives_a_crash_and_a_lost_database() -> None:
+def test_a_profile_reaches_all_members_at_once_and_survives_a_crash_and_a_lost_database() -> None:
     world = make(3)
     one, two, _ = world.hosts
     service = {"name": "http", "port": 8080, "protocol": "tcp", "text": ["path=/"]}
@@ -225,7 +220,7 @@ def test_all_members_know_at_once_what_a_node_says_and_it_survives_a_crash_and_a
     assert answer == expected
     assert world.run(0.5, lambda: all(seen(host, one) == expected for host in world.hosts))
     one.crash()
-    one.disk._documents[next(iter(one.disk._documents))].clear()
+    one.disk.corrupt()
     one.start()
     assert world.run(30.0, lambda: seen(one, one) == expected and len(one.members(MESH)) == 3)
     assert one.ask("put-alias", mesh=MESH, alias="") == {**expected, "alias": ""}
@@ -264,9 +259,9 @@ def test_a_name_in_use_is_refused_as_alias_and_a_later_namesake_is_warned() -> N
     assert problems(one) == []
 
 
-def test_of_two_who_claim_an_alias_at_once_the_higher_key_is_told_until_one_gives_it_up() -> None:
+def test_of_two_who_claim_an_alias_at_once_the_higher_key_is_warned_until_one_gives_it_up() -> None:
     world = make(3)
-    low, high = sorted(world.hosts[:2], key=key)
+    low, high = sorted(world.hosts[:2], key=lambda host: host.key)
     for host in (low, high):
         assert host.console is not None
         host.console.tell(Request(900, "put-alias", {"mesh": MESH, "alias": "db"}))
@@ -276,7 +271,7 @@ def test_of_two_who_claim_an_alias_at_once_the_higher_key_is_told_until_one_give
     assert world.run(1.0, lambda: problems(high) == [])
 
 
-def test_a_change_that_the_disk_refuses_is_refused_and_never_said() -> None:
+def test_a_change_that_the_disk_refuses_is_refused_and_never_published() -> None:
     world = make(2)
     one, two = world.hosts
     one.crash()

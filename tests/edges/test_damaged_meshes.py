@@ -82,14 +82,16 @@ def test_no_changed_description_ever_loads_as_something_impossible(data: st.Data
         keep(state, mesh())
         path = state / "meshes" / ID / "mesh.json"
         body = json.loads(path.read_text())
-        place: object = body
-        while isinstance(place, dict | list) and place:
-            keys = list(place) if isinstance(place, dict) else list(range(len(place)))
+        container: object = body
+        while isinstance(container, dict | list) and container:
+            keys = list(container) if isinstance(container, dict) else list(range(len(container)))
             key = data.draw(st.sampled_from(keys))
-            if not isinstance(place[key], dict | list) or data.draw(st.booleans()):
-                place[key] = data.draw(st.one_of(st.none(), st.integers(), st.text(max_size=5), st.lists(st.text())))
+            if not isinstance(container[key], dict | list) or data.draw(st.booleans()):
+                container[key] = data.draw(
+                    st.one_of(st.none(), st.integers(), st.text(max_size=5), st.lists(st.text()))
+                )
                 break
-            place = place[key]
+            container = container[key]
         path.write_text(json.dumps(body))
         loaded = load(state)
         for one in loaded.meshes:

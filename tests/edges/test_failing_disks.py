@@ -6,6 +6,7 @@ import os
 import random
 import subprocess
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,36 +17,73 @@ from tests.edges.stores import keep, load, mesh, seed
 from tests.edges.test_keyfiles import NO_FSYNC, ROOT, run
 
 WRITER = """
-import os, sys
+import os, signal, sys
 from dataclasses import replace
 from pathlib import Path
 from smeg.documents.keys import Secret
 from smeg.documents.signing import document_hash
 from smeg.edges.disk.store import Store
-from smeg.model.stored import StoredMesh
-folder, count = Path(sys.argv[1]), int(sys.argv[2])
-store = Store(folder, os.urandom)
-mesh = store.load().meshes[0]
-while True:
-    count += 1
-    store.replace_documents(mesh.id, (document_hash(b"counter %d" % (count - 1)),), (b"counter %d" % count,))
-    print("counter", count, flush=True)
-    store.replace_documents(mesh.id, (), (b"document %d" % count,))
-    print("document", count, flush=True)
-    if count % 3 == 0:
-        key = Secret(count.to_bytes(32, "big"))
-        store.save_mesh(replace(mesh, name=str(count), wireguard=key, documents=(b"mesh %d" % count,)))
-        print("mesh", count, flush=True)
-    if count % 5 == 0:
-        other = replace(mesh, id="c4" * 16, name=str(count), documents=(b"other %d" % count,), admin_seed=None)
-        store.save_mesh(other)
-        print("other", count, flush=True)
-        store.forget_mesh(other.id)
-        print("forgotten", count, flush=True)
+
+def write_for_ever(folder, count):
+    store = Store(folder, os.urandom)
+    mesh = store.load().meshes[0]
+    while True:
+        count += 1
+        store.replace_documents(mesh.id, (document_hash(b"counter %d" % (count - 1)),), (b"counter %d" % count,))
+        os.write(1, b"counter %d\\n" % count)
+        store.replace_documents(mesh.id, (), (b"document %d" % count,))
+        os.write(1, b"document %d\\n" % count)
+        if count % 3 == 0:
+            key = Secret(count.to_bytes(32, "big"))
+            store.save_mesh(replace(mesh, name=str(count), wireguard=key, documents=(b"mesh %d" % count,)))
+            os.write(1, b"mesh %d\\n" % count)
+        if count % 5 == 0:
+            other = replace(mesh, id="c4" * 16, name=str(count), documents=(b"other %d" % count,), admin_seed=None)
+            store.save_mesh(other)
+            os.write(1, b"other %d\\n" % count)
+            store.forget_mesh(other.id)
+            os.write(1, b"forgotten %d\\n" % count)
+
+# Each writer is forked, so that modules are imported once. One line of input starts it, and the next kills it.
+while first_count := sys.stdin.readline():
+    writer = os.fork()
+    if writer == 0:
+        try:
+            write_for_ever(Path(sys.argv[1]), int(first_count))
+        finally:
+            os.write(1, b"failed\\n")
+            os._exit(1)
+    sys.stdin.readline()
+    os.kill(writer, signal.SIGKILL)
+    os.waitpid(writer, 0)
+    print("killed", flush=True)
 """
 
 
-def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(tmp_path: Path) -> None:
+@pytest.fixture
+def writers(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
+    command = [sys.executable, "-c", WRITER, str(tmp_path / "state")]
+    with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        yield process
+
+
+def write_and_kill(writers: subprocess.Popen[str], first_count: int, writes: int) -> list[str]:
+    """Start a writer, and kill it after at least so many writes. Returns a line for each acknowledged write."""
+    print(first_count, file=writers.stdin, flush=True)
+    lines = []
+    for line in writers.stdout:
+        assert line != "failed\n"
+        if line == "killed\n":
+            return lines
+        lines.append(line)
+        if len(lines) == writes:
+            print("kill", file=writers.stdin, flush=True)
+    pytest.fail("the process that starts the writers has ended")
+
+
+def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(
+    tmp_path: Path, writers: subprocess.Popen[str]
+) -> None:
     state = tmp_path / "state"
     keep(state, replace(mesh(admin=seed(3), documents=(b"counter 0",)), name="0"))
     first = load(state)
@@ -53,13 +91,7 @@ def test_kill_minus_nine_at_random_points_loses_nothing_that_was_acknowledged(tm
     acknowledged = {"counter": 0, "document": 0, "mesh": 0, "other": 0, "forgotten": 0}
     documents: set[bytes] = set()
     for _ in range(8):
-        command = [sys.executable, "-c", WRITER, str(state), str(acknowledged["counter"])]
-        with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as child:
-            assert child.stdout is not None
-            lines = [child.stdout.readline() for _ in range(chance.randint(1, 40))]
-            child.kill()
-            lines += child.stdout.read().splitlines()
-        for line in lines:
+        for line in write_and_kill(writers, acknowledged["counter"], chance.randint(1, 40)):
             what, number = line.split()
             acknowledged[what] = int(number)
             if what in ("document", "mesh"):

@@ -178,7 +178,7 @@ def test_leftovers_of_interrupted_writes_go_and_other_files_stay(tmp_path: Path)
     assert sorted(os.listdir(tmp_path)) == sorted([unrelated, "file"])
 
 
-def test_a_write_that_cannot_be_says_so_and_leaves_nothing(tmp_path: Path) -> None:
+def test_a_failed_write_raises_and_leaves_nothing(tmp_path: Path) -> None:
     (tmp_path / "folder").mkdir()
     for path in (tmp_path / "folder", tmp_path / "missing" / "file"):
         with pytest.raises(LocalError) as caught:

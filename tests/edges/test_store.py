@@ -284,14 +284,14 @@ def test_no_text_about_the_store_shows_a_byte_of_a_secret(tmp_path: Path) -> Non
 
 
 def test_where_wireguard_answered_is_remembered_and_only_ignored_when_it_is_damaged(tmp_path: Path) -> None:
-    places = (Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::1", 51821))
+    endpoints = (Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::1", 51821))
     keep(tmp_path / "state", mesh())
     with opened(tmp_path / "state") as store:
         store.load()
-        store.save_worked(ID, places)
+        store.save_worked(ID, endpoints)
         # The mesh is saved for another reason, without these endpoints. They must stay.
         store.save_mesh(mesh())
     (loaded,) = load(tmp_path / "state").meshes
-    assert loaded.worked == places
+    assert loaded.worked == endpoints
     (tmp_path / "state" / "meshes" / ID / "endpoints").write_bytes(b"\xff no endpoint\n")
     assert load(tmp_path / "state").meshes == (mesh(),)

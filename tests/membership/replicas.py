@@ -1,4 +1,4 @@
-"""Replicas that are filled with statements directly, without any verification."""
+"""Replicas that are filled with statements directly, without any verification; and ledgers that know some nodes."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Leave
 from smeg.membership.replica import Replica
+from tests.builders import Node, NodeLedger
 
 Statement = Record | Leave | AdminDocument | Annex
 
@@ -35,3 +36,10 @@ def contents(replica: Replica) -> list[Statement]:
 
 def merged(*replicas: Replica) -> Replica:
     return replica_of(statement for replica in replicas for statement in contents(replica))
+
+
+def ledger_with(*nodes: Node) -> NodeLedger:
+    ledger = NodeLedger(nodes[0].mesh)
+    for node in nodes:
+        ledger.take(node.documents())
+    return ledger

@@ -26,7 +26,7 @@ ROOT = root_certificate(MESH.root)
 
 FIRST, SECOND, THIRD = MESH, MESH.deputy("second", 2), MESH.deputy("third", 3)
 ADMINS = FIRST, SECOND, THIRD
-GUESTS = [admin.joined(f"guest{at}", admin.invite(f"of{at}"), FOUNDER) for at, admin in enumerate(ADMINS)]
+INVITED = [admin.joined(f"node{at}", admin.invite(f"of{at}"), FOUNDER) for at, admin in enumerate(ADMINS)]
 EVICTS = [admin.evict(VICTIM) for admin in ADMINS]
 
 
@@ -36,11 +36,11 @@ def certificate(admin: MadeMesh) -> AdminCertificate:
     return read
 
 
-def ends(by: MadeMesh | None, about: MadeMesh, *stands: bytes) -> list[bytes]:
-    """The documents with which an admin removes another one, or the root key if `by` is None. `stands`: the hashes of
-    what stays valid although the removed admin signed it."""
+def ends(by: MadeMesh | None, about: MadeMesh, *still_valid: bytes) -> list[bytes]:
+    """The documents with which an admin removes another one, or the root key if `by` is None. `still_valid`: the hashes
+    of what stays valid although the removed admin signed it."""
     signer, seed = (ROOT, MESH.root) if by is None else (by.admin, by.admin_seed)
-    kept = [each[:8] for each in stands]
+    kept = [each[:8] for each in still_valid]
     return [signer.raw, seal_admin_change(MESH.id, certificate(about), signer, seed, WALL, kept).raw]
 
 
@@ -59,7 +59,7 @@ def keys(*found: MadeMesh) -> list[bytes]:
 STATEMENTS = [
     FOUNDER.documents(),
     VICTIM.documents(),
-    *[guest.documents() for guest in GUESTS],
+    *[node.documents() for node in INVITED],
     *[[admin.admin.raw, evict.raw] for admin, evict in zip(ADMINS, EVICTS, strict=True)],
     *[[admin.admin.raw, admin.lasting_evict(VICTIM).raw] for admin in ADMINS],
     *[ends(by, about) for by, about in permutations(ADMINS, 2)],
@@ -70,26 +70,26 @@ STATEMENTS = [
 ]
 
 
-def test_a_new_admin_is_known_to_all_and_may_invite_and_evict() -> None:
+def test_a_new_admin_is_known_to_all_and_may_invite_and_eviction() -> None:
     ledger = NodeLedger(MESH.id)
     ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
     ledger.take(appoints(SECOND))
     assert admins(ledger) == keys(FIRST, SECOND)
-    ledger.take([*GUESTS[1].documents(), EVICTS[1].raw])
-    assert set(ledger.members) == {FOUNDER.key, GUESTS[1].key}
+    ledger.take([*INVITED[1].documents(), EVICTS[1].raw])
+    assert set(ledger.members) == {FOUNDER.key, INVITED[1].key}
 
 
 @pytest.mark.parametrize("order", list(permutations(range(4))))
-def test_nothing_counts_that_a_removed_admin_signs_but_what_the_remover_lets_stand(order: tuple[int, ...]) -> None:
+def test_nothing_counts_that_a_removed_admin_signs_but_what_the_removal_lists(order: tuple[int, ...]) -> None:
     stays = SECOND.joined("stays", earlier := SECOND.invite("earlier"), FOUNDER)
     ledger = NodeLedger(MESH.id)
     ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
-    said = stays.documents(), GUESTS[1].documents(), [SECOND.admin.raw, EVICTS[1].raw]
-    said = *said, ends(None, SECOND, earlier.document.hash)
+    messages = stays.documents(), INVITED[1].documents(), [SECOND.admin.raw, EVICTS[1].raw]
+    messages = *messages, ends(None, SECOND, earlier.document.hash)
     for at in order:
-        ledger.take(said[at])
+        ledger.take(messages[at])
     assert set(ledger.members) == {FOUNDER.key, VICTIM.key, stays.key}
-    assert ledger.roster.verdict(GUESTS[1].key, WALL) is Verdict.ORPHANED
+    assert ledger.roster.verdict(INVITED[1].key, WALL) is Verdict.ORPHANED
     assert admins(ledger) == keys(FIRST)
 
 
@@ -97,11 +97,11 @@ def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_ke
     for order in permutations([ends(FIRST, SECOND), ends(SECOND, FIRST, FOUNDER.credential)]):
         ledger = NodeLedger(MESH.id)
         ledger.take(FOUNDER.documents())
-        for said in order:
-            ledger.take(said)
+        for documents in order:
+            ledger.take(documents)
         assert admins(ledger) == keys(FIRST)
         ledger.take(ends(None, FIRST, FOUNDER.credential))
-        assert admins(ledger) == keys(SECOND), "what the first one said afterwards does not count"
+        assert admins(ledger) == keys(SECOND), "what the first one signed afterwards does not count"
 
 
 def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -> None:
@@ -120,7 +120,7 @@ def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -
     assert VICTIM.key not in again.members
 
 
-def test_a_lasting_evict_counts_again_when_its_admin_does_whenever_it_came() -> None:
+def test_a_lasting_eviction_counts_again_when_its_admin_does_whenever_it_came() -> None:
     evict, end, end_of_end = (
         [SECOND.admin.raw, SECOND.lasting_evict(VICTIM).raw],
         ends(THIRD, SECOND),
@@ -145,7 +145,7 @@ def test_an_evict_counts_again_when_its_admin_does() -> None:
     assert made.admin_documents[VICTIM.key] is first
 
 
-def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_from_the_disk() -> None:
+def test_of_the_evictions_that_wait_for_their_admin_one_is_kept_and_the_others_go_from_the_disk() -> None:
     made = Replica()
     evicts = sorted((remove_of(document) for document in EVICTS), key=lambda evict: evict.order)
     for evict in evicts:
@@ -157,10 +157,10 @@ def test_of_the_evicts_that_wait_for_their_admin_one_is_kept_and_the_others_go_f
 
 
 def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:
-    """Otherwise a node that has never heard of the evict would compare its replica with this one again and again."""
+    """Otherwise a node that has never received the evict would compare its replica with this one again and again."""
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
-    for ledger, heard in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
-        ledger.take([*FOUNDER.documents(), *heard])
+    for ledger, eviction in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
+        ledger.take([*FOUNDER.documents(), *eviction])
         ledger.take(ends(None, SECOND))
     one, other = (ledger.replica for ledger in ledgers)
     assert list(one) == list(other)
@@ -175,15 +175,15 @@ def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
         assert VICTIM.key not in ledger.members
 
 
-def test_no_admin_can_replace_or_forge_what_another_says_about_admins() -> None:
+def test_no_admin_can_replace_or_forge_what_another_has_signed_about_admins() -> None:
     _, change = ends(FIRST, SECOND)
     ledger = NodeLedger(MESH.id)
     ledger.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
     known = ledger.replica.admin_changes
     assert [remove.raw for remove in known.values()] == [change]
     forged = seal_admin_change(MESH.id, certificate(SECOND), FIRST.admin, THIRD.admin_seed, WALL + 1)
-    (place,) = known
-    stand_in = seal_evict(MESH.id, place, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
+    (key,) = known
+    stand_in = seal_evict(MESH.id, key, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
     ledger.take([forged.raw, stand_in.raw])
     assert ledger.replica.admin_changes is known
     assert ledger.replica.admin_documents == known
@@ -235,9 +235,9 @@ def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int
     )
     assert len(documents) == 3
     ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *stays.documents(), *GUESTS[1].documents()])
+    ledger.take([*FOUNDER.documents(), *stays.documents(), *INVITED[1].documents()])
     for at in order:
-        assert set(ledger.members) == {FOUNDER.key, stays.key, GUESTS[1].key}, "it counts when it is whole"
+        assert set(ledger.members) == {FOUNDER.key, stays.key, INVITED[1].key}, "it counts when it is whole"
         ledger.take([ROOT.raw, documents[at].raw])
     assert set(ledger.members) == {FOUNDER.key, stays.key}
     assert admins(ledger) == keys(FIRST)
@@ -253,9 +253,9 @@ def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: boo
     fields |= invite_fields(invite.document.hash, closed=True)
     change = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
     ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *GUESTS[0].documents()])
+    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *INVITED[0].documents()])
     steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
     for documents in reversed(steps) if removed_first else steps:
         ledger.take(documents)
     assert change.raw in [each.raw for each in ledger.replica.admin_changes.values()], "as on older nodes"
-    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, GUESTS[0].key}
+    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, INVITED[0].key}

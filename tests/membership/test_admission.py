@@ -10,12 +10,13 @@ import pytest
 
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
-from smeg.documents.keys import Secret, possession, x25519_public
+from smeg.documents.keys import possession, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
 from smeg.membership.admission import Admission, MembershipEnded
 from tests.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger, grant, secret
+from tests.membership.replicas import ledger_with
 
 MESH = MadeMesh("admission")
 FOUNDER = MESH.founder()
@@ -49,10 +50,7 @@ class Joiner:
 
 
 def ledger() -> NodeLedger:
-    made = NodeLedger(MESH.id)
-    for node in (FOUNDER, PEER, CLIENT):
-        made.take(node.documents())
-    return made
+    return ledger_with(FOUNDER, PEER, CLIENT)
 
 
 def first_documents(joiner: Joiner, certified: CertifiedNode, made: NodeLedger) -> list[bytes]:
@@ -271,16 +269,6 @@ def test_two_sides_of_a_partition_may_overdraw_and_then_nobody_is_in() -> None:
         made.take(documents)
         assert set(made.roster.quarantined) == {Joiner(label).keys.key for label in ("first", "second")}
     assert sides[0].replica == sides[1].replica
-
-
-def test_the_secret_of_small_order_proves_nothing() -> None:
-    keys = Joiner().keys
-    for small in (bytes(32), bytes([1]) + bytes(31)):
-        with pytest.raises(RemoteError):
-            possession(keys.wireguard, small, b"message")
-    assert possession(Secret(keys.wireguard.reveal()), x25519_public(FOUNDER.curve), b"a") == possession(
-        FOUNDER.curve, x25519_public(keys.wireguard), b"a"
-    )
 
 
 def test_a_proof_of_other_keys_is_refused_although_the_node_holds_its_own() -> None:

@@ -29,7 +29,7 @@ def with_floor(node: Node, counter: int, floor: int) -> Document:
     return node.record(counter, OwnRecord(node.label, floor=floor))
 
 
-def test_a_record_without_a_floor_is_written_as_ever() -> None:
+def test_a_record_without_a_floor_omits_the_field() -> None:
     assert b"floor" not in AUTHOR.record(3).raw
     assert record_of(AUTHOR.record(3)).floor == 0
     assert record_of(with_floor(AUTHOR, 3, 2)).floor == 2
@@ -51,17 +51,17 @@ def _little_room(monkeypatch: pytest.MonkeyPatch) -> None:
 def everything() -> tuple[Statement, ...]:
     """For each node: records with rising floors, annexes with more labels than there is room for, counters that were
     used twice, and withdrawals. Two of the nodes are removed in the end."""
-    said: list[Statement] = []
+    statements: list[Statement] = []
     for node in NODES:
-        said += [record_of(with_floor(node, counter, floor)) for counter, floor in ((1, 0), (8, 4), (15, 9))]
+        statements += [record_of(with_floor(node, counter, floor)) for counter, floor in ((1, 0), (8, 4), (15, 9))]
         for counter in range(1, 18):
             label = f"label {counter * 5 % 8}"
-            said.append(annex_of(node.annex(label, counter, b"" if counter % 4 == 0 else b"said")))
+            statements.append(annex_of(node.annex(label, counter, b"" if counter % 4 == 0 else b"body")))
             if counter % 3 == 0:
-                said.append(annex_of(node.annex(label, counter, b"twin")))
-                said.append(annex_of(node.annex(f"other {label}", counter)))
-    said += [remove_of(NODES[0].leave(20)), remove_of(MESH.evict(NODES[1]))]
-    return tuple(said)
+                statements.append(annex_of(node.annex(label, counter, b"twin")))
+                statements.append(annex_of(node.annex(f"other {label}", counter)))
+    statements += [remove_of(NODES[0].leave(20)), remove_of(MESH.evict(NODES[1]))]
+    return tuple(statements)
 
 
 SUBSETS = st.lists(st.sampled_from(range(len(everything()))), max_size=60)
@@ -101,13 +101,13 @@ def test_of_each_label_the_newest_counts_if_it_is_above_the_floor_and_among_the_
     made = replica(which)
     offered = [everything()[index] for index in which]
     for node in NODES:
-        records = [said for said in offered if isinstance(said, Record) and said.node == node.key]
+        records = [each for each in offered if isinstance(each, Record) and each.node == node.key]
         floor = max((record.floor for record in records), default=0)
         newest: dict[str, Annex] = {}
-        for said in offered:
-            if isinstance(said, Annex) and said.node == node.key and said.counter >= floor:
-                known = newest.get(said.label)
-                newest[said.label] = said if known is None or said.order > known.order else known
+        for each in offered:
+            if isinstance(each, Annex) and each.node == node.key and each.counter >= floor:
+                known = newest.get(each.label)
+                newest[each.label] = each if known is None or each.order > known.order else known
         kept = sorted(newest.values(), key=lambda annex: annex.order)[-FEW:]
         assert {annex.hash for annex in made.sorted_annexes(node.key)} == {annex.hash for annex in kept}
         assert (node.key in made.annexes) == bool(kept)
@@ -129,9 +129,9 @@ def test_a_copy_changes_on_its_own(base: list[int], later: list[int]) -> None:
 def test_replicas_agree_in_the_end_about_a_node_whose_floor_sinks_too(
     floors: list[tuple[int, int]], counters: list[int]
 ) -> None:
-    said: list[Statement] = [record_of(with_floor(AUTHOR, counter, floor)) for counter, floor in floors]
-    said += [annex_of(AUTHOR.annex(f"label {counter % 7}", counter)) for counter in counters]
-    one, other = replica_of(said), replica_of(reversed(said))
+    statements: list[Statement] = [record_of(with_floor(AUTHOR, counter, floor)) for counter, floor in floors]
+    statements += [annex_of(AUTHOR.annex(f"label {counter % 7}", counter)) for counter in counters]
+    one, other = replica_of(statements), replica_of(reversed(statements))
     for _ in range(2):
         fill(one, contents(other))
         fill(other, contents(one))
@@ -158,7 +158,7 @@ def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
     assert made.attach(annex_of(AUTHOR.annex("x", 2))) is Outcome.OLDER
 
 
-# Intake.
+# The checks of the ledger.
 
 
 def ledger() -> NodeLedger:
@@ -174,34 +174,30 @@ def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> di
     return dict(made.ledger.refused)
 
 
-def test_an_annex_counts_and_tells_what_it_replaces() -> None:
+def test_an_annex_counts_and_makes_its_predecessor_obsolete() -> None:
     made = ledger()
     first, second = AUTHOR.annex("x", 2), AUTHOR.annex("x", 3, b"more")
-    taken = made.take([first.raw])
-    assert [annex.raw for annex in taken.annexes] == [first.raw]
-    assert (taken.obsolete, taken.changed) == ([], {})
-    taken = made.take([second.raw, first.raw])
-    assert [annex.raw for annex in taken.annexes] == [second.raw]
-    assert taken.obsolete == [first.hash]
+    changes = made.take([first.raw])
+    assert [annex.raw for annex in changes.annexes] == [first.raw]
+    assert (changes.obsolete, changes.changed) == ([], {})
+    changes = made.take([second.raw, first.raw])
+    assert [annex.raw for annex in changes.annexes] == [second.raw]
+    assert changes.obsolete == [first.hash]
     assert made.take([first.raw, second.raw]).annexes == []
 
 
 def test_an_annex_that_its_node_did_not_sign_is_refused() -> None:
-    forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"said", FOUNDER.identity)
+    forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity)
     assert refused(ledger(), forged.raw) == {"bad-signature": 1}
-
-
-def test_an_annex_of_another_mesh_is_refused() -> None:
-    assert refused(ledger(), MadeMesh("elsewhere").founder().annex("x").raw) == {"wrong-mesh": 1}
 
 
 def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
     made = NodeLedger(MESH.id)
     annex = AUTHOR.annex("x")
-    taken = made.take([annex.raw])
-    assert (taken.annexes, taken.waiting) == ([], [annex.raw])
-    taken = made.take([annex.raw, *FOUNDER.documents(), *AUTHOR.documents()])
-    assert [found.raw for found in taken.annexes] == [annex.raw]
+    changes = made.take([annex.raw])
+    assert (changes.annexes, changes.waiting) == ([], [annex.raw])
+    changes = made.take([annex.raw, *FOUNDER.documents(), *AUTHOR.documents()])
+    assert [found.raw for found in changes.annexes] == [annex.raw]
 
 
 def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> None:
@@ -232,7 +228,7 @@ def test_annexes_below_a_new_floor_are_obsolete() -> None:
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [new.raw]
 
 
-def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_author_nor_others() -> None:
+def test_a_flood_of_annexes_is_accepted_up_to_a_limit_and_starves_neither_its_author_nor_others() -> None:
     made = ledger()
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]
     for raw in flood:
@@ -244,7 +240,7 @@ def test_a_flood_of_annexes_is_taken_in_up_to_a_bound_and_starves_neither_its_au
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 
 
-def test_large_annexes_are_taken_in_more_slowly_than_small_ones() -> None:
+def test_large_annexes_are_accepted_more_slowly_than_small_ones() -> None:
     made = ledger()
     flood = [AUTHOR.annex("x", counter, bytes(5500)).raw for counter in range(2, 40)]
     made.ledger.take([flood[0]], WALL, 1.0)
@@ -286,7 +282,7 @@ def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
 
 def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
     made = ledger()
-    forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"said", FOUNDER.identity).raw
+    forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):
         made.ledger.take([forged], WALL, 1.0)
     assert made.ledger.take([AUTHOR.annex("x", 2).raw], WALL, 1.0).annexes
@@ -295,10 +291,10 @@ def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
 def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk_of_the_rest() -> None:
     made = ledger()
     documents = [AUTHOR.annex(f"label {counter}", counter) for counter in range(2, 20)]
-    taken = made.take([document.raw for document in documents])
+    changes = made.take([document.raw for document in documents])
     kept = [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)]
     assert kept == [document.raw for document in documents[-FEW:]]
-    assert [annex.raw for annex in taken.annexes] == kept
+    assert [annex.raw for annex in changes.annexes] == kept
 
 
 @QUICK
@@ -308,11 +304,11 @@ def test_the_stored_annexes_restore_the_same_replica(order: list[Statement], por
     made, disk = NodeLedger(MESH.id), dict[bytes, bytes]()
     credentials = [raw for node in NODES for raw in node.certificates]
     for at in range(0, len(order), portion):
-        taken = made.take([*credentials, *(said.raw for said in order[at : at + portion])])
-        for obsolete in taken.obsolete:
+        changes = made.take([*credentials, *(each.raw for each in order[at : at + portion])])
+        for obsolete in changes.obsolete:
             disk.pop(obsolete, None)
-        new = [said.raw for found in taken.changed.values() for said in found]
-        new += [*taken.certificates, *(annex.raw for annex in taken.annexes)]
+        new = [each.raw for found in changes.changed.values() for each in found]
+        new += [*changes.certificates, *(annex.raw for annex in changes.annexes)]
         disk.update((read(raw).hash, raw) for raw in new)
     again = NodeLedger(MESH.id)
     again.take(sorted(disk.values()))

@@ -25,7 +25,7 @@ def users() -> tuple[Node, ...]:
     invite, found = MESH.invite("flood"), [FOUNDER]
     for number in range(MOST + 12):
         by = found[number // 3] if number % 4 == 0 else FOUNDER
-        found.append(MESH.joined(f"user {number}", invite, by, serial=1 + number * 7 % 40))
+        found.append(MESH.joined(f"user {number}", invite, by, serial=1 + number * 7 % 40, proven=False))
     return tuple(found[1:])
 
 
@@ -39,7 +39,7 @@ def exchanged(*ledgers: NodeLedger) -> None:
 
 @pytest.mark.parametrize("confirmed", [False, True])
 @pytest.mark.parametrize("seed", range(3))
-def test_replicas_keep_the_same_users_whatever_they_heard_first(seed: int, confirmed: bool) -> None:
+def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirmed: bool) -> None:
     random = Random(seed)
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
     some = users()[5], users()[-1]
@@ -62,7 +62,7 @@ def test_replicas_keep_the_same_users_whatever_they_heard_first(seed: int, confi
 
 def test_the_earliest_users_of_a_flooded_token_stay() -> None:
     invite, ledger = MESH.invite("another"), NodeLedger(MESH.id)
-    nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number) for number in range(MOST + 5)]
+    nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number, proven=False) for number in range(MOST + 5)]
     for node in nodes[::-1]:
         ledger.take(node.documents())
     assert set(ledger.replica.records) == {node.key for node in nodes[:MOST]}

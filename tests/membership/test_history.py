@@ -20,15 +20,15 @@ from smeg.membership.history import entries
 from tests.builders import MadeMesh, NodeLedger
 from tests.local.worlds import UntracedWorld
 
-Happened = list[tuple[str, str, str]]
+Events = list[tuple[str, str, str]]
 
 
-def happened(answer: Mapping[str, Any]) -> Happened:
+def events(answer: Mapping[str, Any]) -> Events:
     return [(row["what"], row["name"], row["by"]) for row in answer["entries"]]
 
 
 @pytest.fixture(scope="module")
-def told() -> tuple[Mapping[str, Any], list[Happened]]:
+def history() -> tuple[Mapping[str, Any], list[Events]]:
     """The history as the first admin knows it, with the documents, and the entries that two other members list."""
     world = UntracedWorld(5, 5, heartbeat_interval=30.0, repair_interval=60.0)
     world.start()
@@ -50,7 +50,7 @@ def told() -> tuple[Mapping[str, Any], list[Happened]]:
     world.run(1300.0)
     late.ask("join-mesh", token=second.ask("invite", mesh="demo")["token"])
     world.run(100.0)
-    others = [happened(ask(host)) for host in (second, late)]
+    others = [events(ask(host)) for host in (second, late)]
     return ask(first, documents=True), others
 
 
@@ -58,16 +58,16 @@ def ask(host: Host, **arguments: object) -> Mapping[str, Any]:
     return host.ask("history", mesh="demo", **arguments)
 
 
-def write(path: Path, told: Mapping[str, Any], documents: list[str]) -> Path:
-    path.write_bytes(orjson.dumps({"smegmesh": "history", "mesh": told["mesh"], "documents": documents}))
+def write(path: Path, history: Mapping[str, Any], documents: list[str]) -> Path:
+    path.write_bytes(orjson.dumps({"smegmesh": "history", "mesh": history["mesh"], "documents": documents}))
     return path
 
 
 def test_the_history_names_actions_and_signers_and_all_members_agree(
-    told: tuple[Mapping[str, Any], list[Happened]],
+    history: tuple[Mapping[str, Any], list[Events]],
 ) -> None:
-    answer, others = told
-    assert sorted(happened(answer)) == sorted(
+    answer, others = history
+    assert sorted(events(answer)) == sorted(
         [
             ("admin-added", "host1", "the root key"),
             ("admitted", "host1", "host1"),
@@ -83,14 +83,14 @@ def test_the_history_names_actions_and_signers_and_all_members_agree(
     assert [row["at"] for row in answer["entries"]] == sorted(row["at"] for row in answer["entries"])
     assert all(row["at"] for row in answer["entries"])
     assert next(row["detail"] for row in answer["entries"] if row["what"] == "evicted") == "stolen"
-    assert others == [happened(answer)] * 2
+    assert others == [events(answer)] * 2
     assert (answer["missing"], answer["listed"] > 0) == (0, True)
 
 
 def test_the_history_is_verified_without_a_daemon(
-    told: tuple[Mapping[str, Any], list[Happened]], tmp_path: Path
+    history: tuple[Mapping[str, Any], list[Events]], tmp_path: Path
 ) -> None:
-    answer, _ = told
+    answer, _ = history
     read = verify_history(write(tmp_path / "all", answer, answer["documents"]), answer["mesh"][:8])
     assert read == {**{name: value for name, value in answer.items() if name != "documents"}, "invalid": 0}
     with pytest.raises(LocalError, match="is about the mesh"):
@@ -101,9 +101,9 @@ def test_the_history_is_verified_without_a_daemon(
 
 
 def test_nothing_that_an_admin_has_listed_can_be_left_out_or_changed_unnoticed(
-    told: tuple[Mapping[str, Any], list[Happened]], tmp_path: Path
+    history: tuple[Mapping[str, Any], list[Events]], tmp_path: Path
 ) -> None:
-    answer, _ = told
+    answer, _ = history
     documents = answer["documents"]
     removes = [text for text in documents if isinstance(Verifier().read(from_base64(text)), Remove)]
     evict = next(text for text in removes if b'"reason":"stolen"' in from_base64(text))

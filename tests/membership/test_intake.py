@@ -1,5 +1,4 @@
-"""The intake of raw documents into the replica: which ones count, and which are refused under which code, without any
-other effect."""
+"""The checks of the ledger: which documents count, and which are refused under which code, without any other effect."""
 
 from __future__ import annotations
 
@@ -7,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.records import MAX_STEP, OwnRecord, seal_record
+from smeg.documents.records import OwnRecord, seal_record
 from smeg.documents.removes import seal_evict, seal_leave
 from smeg.documents.signing import Document, Kind, seal
 from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger, grant
@@ -16,87 +15,78 @@ from tests.membership.universe import universe
 MESH = MadeMesh("intake")
 FOUNDER = MESH.founder()
 INVITE = MESH.invite("many", uses=5)
-GUEST = MESH.joined("guest", INVITE, FOUNDER)
+JOINED = MESH.joined("joined", INVITE, FOUNDER)
 EVERYTHING = sorted({raw for document, credentials in universe().statements for raw in (*credentials, document.raw)})
 
 
 def ledger() -> NodeLedger:
     made = NodeLedger(MESH.id)
-    made.take([*FOUNDER.documents(2), *GUEST.documents(2)])
+    made.take([*FOUNDER.documents(2), *JOINED.documents(2)])
     return made
 
 
 def refused(made: NodeLedger, *documents: bytes) -> dict[str, int]:
     """The number of refusals of these documents, by code. Checks that nothing else has changed."""
     before, counted = made.everything(), made.ledger.refused.copy()
-    taken = made.take(documents)
-    assert not taken.changed
-    assert not taken.certificates
+    changes = made.take(documents)
+    assert not changes.changed
+    assert not changes.certificates
     assert made.everything() == before
     return dict(made.ledger.refused - counted)
 
 
 def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
     made = NodeLedger(MESH.id)
-    taken = made.take(GUEST.documents())
-    assert set(taken.changed) == taken.newly_certified == {GUEST.key}
-    assert taken.certificates == GUEST.certificates
-    again = made.take(GUEST.documents())
+    changes = made.take(JOINED.documents())
+    assert set(changes.changed) == changes.newly_certified == {JOINED.key}
+    assert changes.certificates == JOINED.certificates
+    again = made.take(JOINED.documents())
     assert [again.changed, again.certificates, again.newly_certified, again.obsolete] == [{}, [], set(), []]
 
 
 def test_a_newer_record_makes_the_older_obsolete_and_a_replayed_one_nothing() -> None:
     made = ledger()
-    newer = GUEST.record(7)
-    assert made.take([newer.raw]).obsolete == [GUEST.record(2).hash]
+    newer = JOINED.record(7)
+    assert made.take([newer.raw]).obsolete == [JOINED.record(2).hash]
     digest = made.replica.digest.of()
-    assert refused(made, GUEST.record(2).raw) == {}
+    assert refused(made, JOINED.record(2).raw) == {}
     assert made.replica.digest.of() == digest
 
 
 def test_two_records_with_one_counter_raise_one_alarm_on_every_replica() -> None:
-    twins = [GUEST.record(5), GUEST.record(5, OwnRecord("twin"))]
+    twins = [JOINED.record(5), JOINED.record(5, OwnRecord("twin"))]
     winners = set()
     for order in (twins, twins[::-1]):
         made = ledger()
         alarms = [problem.code for document in order * 9 for problem in made.take([document.raw]).alarms]
         assert alarms == ["double-counter"]
-        winners.add(made.members[GUEST.key].record.document.raw)
+        winners.add(made.members[JOINED.key].record.document.raw)
     assert winners == {min(twins, key=lambda document: document.hash).raw}
 
 
 def test_a_record_that_its_node_did_not_sign_is_refused() -> None:
-    forged = seal_record(MESH.id, OwnRecord("x"), 9, GUEST.credential, FOUNDER.identity, GUEST.key)
+    forged = seal_record(MESH.id, OwnRecord("x"), 9, JOINED.credential, FOUNDER.identity, JOINED.key)
     assert refused(ledger(), forged.raw) == {"bad-signature": 1}
 
 
 def test_a_record_under_another_nodes_credential_is_refused() -> None:
-    borrowed = seal_record(MESH.id, OwnRecord("x"), 9, FOUNDER.credential, GUEST.identity, GUEST.key)
+    borrowed = seal_record(MESH.id, OwnRecord("x"), 9, FOUNDER.credential, JOINED.identity, JOINED.key)
     assert refused(ledger(), borrowed.raw) == {"wrong-credential": 1}
 
 
-def test_a_record_whose_counter_leaps_is_refused_and_its_author_goes_on() -> None:
-    made = ledger()
-    assert refused(made, GUEST.record(3 + MAX_STEP).raw) == {"counter-step": 1}
-    made.take([GUEST.record(3).raw])
-    assert made.members[GUEST.key].record.counter == 3
-
-
-def test_a_record_whose_certificates_are_missing_is_asked_for() -> None:
+@pytest.mark.parametrize("absent", JOINED.credentials, ids=lambda document: document.kind.value)
+def test_a_record_whose_certificates_are_missing_is_asked_for(absent: Document) -> None:
     made = NodeLedger(MESH.id)
-    for absent in range(len(GUEST.certificates)):
-        credentials = [raw for at, raw in enumerate(GUEST.certificates) if at != absent]
-        taken = made.take([*credentials, GUEST.record().raw])
-        if taken.incomplete:
-            assert taken.incomplete == {GUEST.key}
-            assert made.members == {}
+    changes = made.take(raw for raw in JOINED.documents() if raw != absent.raw)
+    assert changes.incomplete == {JOINED.key}
+    assert made.members == {}
 
 
 def test_only_an_admin_evicts() -> None:
     made = ledger()
-    by_member = seal_evict(MESH.id, FOUNDER.key, 1, MESH.admin, GUEST.identity, frozenset(), "")
+    by_member = seal_evict(MESH.id, FOUNDER.key, 1, MESH.admin, JOINED.identity, frozenset(), "")
     assert refused(made, by_member.raw) == {"bad-signature": 1}
-    by_certificate = seal_evict(MESH.id, FOUNDER.key, 1, GUEST.credentials[-1], GUEST.identity, frozenset(), "")
+    by_certificate = seal_evict(MESH.id, FOUNDER.key, 1, JOINED.credentials[-1], JOINED.identity, frozenset(), "")
     assert refused(made, by_certificate.raw) == {"malformed": 1}
     by_other = MadeMesh("other")
     assert refused(made, by_other.admin.raw, by_other.evict(FOUNDER).raw) == {"wrong-mesh": 2}
@@ -104,23 +94,23 @@ def test_only_an_admin_evicts() -> None:
 
 def test_only_the_node_itself_leaves() -> None:
     made = ledger()
-    for_another = seal_leave(MESH.id, FOUNDER.key, 1, 9, GUEST.identity)
+    for_another = seal_leave(MESH.id, FOUNDER.key, 1, 9, JOINED.identity)
     assert refused(made, for_another.raw) == {"bad-signature": 1}
-    assert refused(NodeLedger(MESH.id), GUEST.leave(5).raw) == {"unknown-node": 1}
+    assert refused(NodeLedger(MESH.id), JOINED.leave(5).raw) == {"unknown-node": 1}
 
 
 def test_a_leave_counts_although_it_comes_before_the_record_in_one_message() -> None:
     made = NodeLedger(MESH.id)
-    made.take([GUEST.leave(5).raw, *GUEST.documents(4)])
+    made.take([JOINED.leave(5).raw, *JOINED.documents(4)])
     assert made.members == {}
-    made.take([GUEST.record(6).raw])
-    assert GUEST.key in made.members
+    made.take([JOINED.record(6).raw])
+    assert JOINED.key in made.members
 
 
 def test_an_evict_of_somebody_unknown_waits_for_it() -> None:
     made = NodeLedger(MESH.id)
-    made.take([MESH.admin.raw, MESH.evict(GUEST).raw])
-    made.take(GUEST.documents())
+    made.take([MESH.admin.raw, MESH.evict(JOINED).raw])
+    made.take(JOINED.documents())
     assert made.members == {}
 
 
@@ -136,7 +126,7 @@ def test_node_certificates_without_countersignature_are_neither_kept_nor_stored(
     flood = [MESH.certificate(f"flood {index}", INVITE).raw for index in range(10)]
     assert refused(made, *flood) == {}
     fields = seal_record(
-        MESH.id, OwnRecord("x"), 9, MESH.certificate("flood 1", INVITE).hash, GUEST.identity, GUEST.key
+        MESH.id, OwnRecord("x"), 9, MESH.certificate("flood 1", INVITE).hash, JOINED.identity, JOINED.key
     )
     assert refused(made, *flood, fields.raw) == {"no-credential": 1}
 
@@ -147,7 +137,7 @@ def test_a_broader_certificate_is_refused_by_its_name() -> None:
 
 
 def test_a_document_of_a_future_kind_is_refused_alone() -> None:
-    body = seal(Kind.RECORD, MESH.id, {}, GUEST.identity).raw.replace(b'"record"', b'"future"')
+    body = seal(Kind.RECORD, MESH.id, {}, JOINED.identity).raw.replace(b'"record"', b'"future"')
     assert refused(ledger(), body) == {"unknown-kind": 1}
 
 
@@ -174,11 +164,11 @@ def test_a_replica_that_is_kept_on_disk_comes_back_the_same(
     """It is enough to store the documents that are reported as new, without those that are reported as obsolete."""
     made, disk = NodeLedger(universe().mesh.id), dict[bytes, bytes]()
     for document, credentials in order:
-        taken = made.take([*credentials, document.raw])
-        statements = [s.document.raw for found in taken.changed.values() for s in found]
-        for raw in (*taken.certificates, *statements):
+        changes = made.take([*credentials, document.raw])
+        statements = [s.document.raw for found in changes.changed.values() for s in found]
+        for raw in (*changes.certificates, *statements):
             disk[VERIFIER.read(raw).document.hash] = raw
-        for obsolete in taken.obsolete:
+        for obsolete in changes.obsolete:
             del disk[obsolete]
     again = NodeLedger(universe().mesh.id)
     again.take(sorted(disk.values()))
@@ -187,8 +177,8 @@ def test_a_replica_that_is_kept_on_disk_comes_back_the_same(
 
 
 @pytest.mark.parametrize("wall", [WALL, WALL + 301 * 24 * 3600])
-def test_expiry_is_judged_when_asked_and_not_by_what_is_kept(wall: int) -> None:
+def test_expiry_depends_on_the_clock_and_deletes_no_record(wall: int) -> None:
     made = NodeLedger(MESH.id)
-    made.take(GUEST.documents(), wall)
-    assert (GUEST.key in made.members) == (wall == WALL)
-    assert GUEST.key in made.replica.records
+    made.take(JOINED.documents(), wall)
+    assert (JOINED.key in made.members) == (wall == WALL)
+    assert JOINED.key in made.replica.records

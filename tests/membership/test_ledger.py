@@ -18,6 +18,8 @@ from tests.membership.universe import universe
 MESH = MadeMesh("ledger")
 FOUNDER = MESH.founder()
 ORDERS = st.lists(st.sampled_from(range(len(universe().statements))), max_size=25)
+CREDENTIALS = list(universe().by_credential())
+INVITES = {node.invite.document.hash for node in universe().nodes if node.invite is not None}
 
 
 def taken(made: NodeLedger, order: Iterable[int]) -> NodeLedger:
@@ -38,10 +40,9 @@ def same(one: NodeLedger, other: NodeLedger) -> None:
     assert list(one.roster.quarantined.items()) == list(other.roster.quarantined.items())
     for node in one.replica:
         assert one.roster.verdict(node, WALL) == other.roster.verdict(node, WALL)
-    for key in universe().by_credential():
+    for key in CREDENTIALS:
         assert one.chain.certified(key) == other.chain.certified(key)
-    for label, uses in (("one", 1), ("three", 3), ("late", 9)):
-        invite = universe().mesh.invite(label, uses).document.hash
+    for invite in INVITES:
         assert one.chain.users(invite) == other.chain.users(invite)
         assert one.roster.removals.is_invite_void(invite) == other.roster.removals.is_invite_void(invite)
     assert one.ledger.repair.opening() == other.ledger.repair.opening()
@@ -71,7 +72,7 @@ def test_forks_that_changed_are_what_ledgers_from_scratch_are(
 
 @QUICK
 @given(ORDERS, ORDERS, st.integers(-20, 20))
-def test_a_fork_judges_expiry_on_its_own(base: list[int], later: list[int], move: int) -> None:
+def test_a_fork_expires_members_on_its_own(base: list[int], later: list[int], move: int) -> None:
     origin = taken(fresh(), base)
     fork = origin.fork()
     fork.roster.expire(WALL + move)
@@ -85,10 +86,9 @@ def test_a_fork_judges_expiry_on_its_own(base: list[int], later: list[int], move
 
 def test_a_fork_of_a_large_ledger_is_small_and_so_is_what_one_change_adds() -> None:
     invite = MESH.invite("crowd", uses=300)
-    crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER) for index in range(300)]
+    crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER, proven=False) for index in range(300)]
     origin = Ledger(MESH.id, VERIFIER)
-    for node in crowd:
-        origin.take(node.documents(), WALL)
+    origin.take((raw for node in crowd for raw in node.documents()), WALL)
     origin.replica.digest.of()
     newer = crowd[7].record(2).raw
     VERIFIER.read(newer)
@@ -115,7 +115,7 @@ def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> No
     invite = MESH.invite("line", uses=200)
     made, node = NodeLedger(MESH.id), FOUNDER
     for index in range(200):
-        node = MESH.joined(f"line {index}", invite, replace(node, credentials=node.credentials[-1:]))
+        node = MESH.joined(f"line {index}", invite, replace(node, credentials=node.credentials[-1:]), proven=False)
         made.take([*FOUNDER.certificates, *node.certificates, node.record().raw])
     payloads = made.ledger.repair.documents(made.replica)
     assert len(payloads) > 2

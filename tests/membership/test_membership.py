@@ -33,8 +33,8 @@ def test_of_many_records_of_one_author_in_a_window_only_the_newest_is_pushed_on(
         made.handle(received(TALKER, pack(Word.DOCUMENTS, [record.raw])), 1.0)
         made.settle(1.0)
     out = made.settle(1.0 + RUMOUR_WINDOW)
-    said = [unpack(message.payload) for message in out if isinstance(message, m.Spread)]
-    pushed = [items for word, items in said if word is Word.DOCUMENTS]
+    payloads = [unpack(message.payload) for message in out if isinstance(message, m.Spread)]
+    pushed = [items for word, items in payloads if word is Word.DOCUMENTS]
     newest = TALKER.record(8, OwnRecord("name-8")).raw
     assert pushed
     assert all(items == [newest] for items in pushed)
@@ -52,14 +52,25 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     made, asker = core(), OTHERS[0]
     payload = presentation(EMPTY, [document.raw for document in asker.credentials], read_record(asker.record(1)))
-    guest = m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(asker.curve), payload)
-    said = [unpack(message.payload) for message in made.handle(guest, 1.0) if isinstance(message, m.SendGuest)]
-    assert {word for word, _ in said} == {Word.STATE}
-    told = [raw for _, items in said for raw in items]
+    introduction = m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(asker.curve), payload)
+    payloads = [
+        unpack(message.payload) for message in made.handle(introduction, 1.0) if isinstance(message, m.SendGuest)
+    ]
+    assert {word for word, _ in payloads} == {Word.STATE}
+    documents = [raw for _, items in payloads for raw in items]
     for node in (OWN, TALKER):
         # Each record directly follows its certificates, so the newcomer knows another member as soon as it has read
         # anything.
-        assert told.index(node.record(1).raw) == told.index(node.credentials[-1].raw) + 1
+        assert documents.index(node.record(1).raw) == documents.index(node.credentials[-1].raw) + 1
+
+
+def test_a_lone_node_announces_its_first_members_at_once_and_the_rest_later() -> None:
+    made, sizes = core(known=[OWN]), []
+    for other in OTHERS[:3]:
+        out = made.handle(received(other, pack(Word.DOCUMENTS, other.documents())), 1.0)
+        sizes.append([len(message.members) for message in out if isinstance(message, m.MembersChanged)])
+    assert sizes == [[2], [], []]
+    assert [len(message.members) for message in settled(made, m.MembersChanged)] == [4]
 
 
 def test_an_expired_record_is_announced_and_adds_no_member() -> None:
@@ -67,9 +78,9 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
     made = core()
     made.settle(0.0)
     made.handle(received(TALKER, pack(Word.DOCUMENTS, late.documents())), 1.0)
-    (told,) = (message for message in made.settle(1.0) if isinstance(message, m.MembersChanged))
-    assert set(told.members) == {node.key for node in (OWN, TALKER, *OTHERS)}
-    assert told.expired == {late.key}
+    (announced,) = (message for message in made.settle(1.0) if isinstance(message, m.MembersChanged))
+    assert set(announced.members) == {node.key for node in (OWN, TALKER, *OTHERS)}
+    assert announced.expired == {late.key}
 
 
 @pytest.mark.parametrize("at_once", [1, 7, 512])
@@ -86,13 +97,13 @@ def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPa
     made = core()
     ask = pack(Word.NEED, [node.key for node in OTHERS])
 
-    def drawn(sender: Node, now: float) -> int:
+    def answer_bytes(sender: Node, now: float) -> int:
         return sum(len(message.payload) for message in made.handle(received(sender, ask), now))
 
-    total = sum(drawn(TALKER, 1.0) for _ in range(100))
+    total = sum(answer_bytes(TALKER, 1.0) for _ in range(100))
     assert 0 < total <= 20_000
-    assert drawn(OTHERS[0], 1.0) > 0, "others are served as before"
-    assert drawn(TALKER, 500.0) > 0, "and so is who asked too much, later"
+    assert answer_bytes(OTHERS[0], 1.0) > 0, "others are served as before"
+    assert answer_bytes(TALKER, 500.0) > 0, "and later so is the member that asked too much"
 
 
 def learned(made: Membership, *documents: Document) -> list[m.Learned]:
@@ -143,7 +154,7 @@ def test_an_annex_is_pushed_on_at_once_and_announced() -> None:
     assert unpack(pushed.payload) == (Word.DOCUMENTS, [annex.raw])
     out = list(made.settle(1.0))
     (changed,) = [message for message in out if isinstance(message, m.AnnexesChanged)]
-    assert {label: said.raw for label, said in changed.annexes[TALKER.key].items()} == {"offer": annex.raw}
+    assert {label: each.raw for label, each in changed.annexes[TALKER.key].items()} == {"offer": annex.raw}
     assert [message for message in out if isinstance(message, m.RootChanged)]
     assert not [message for message in out if isinstance(message, m.MembersChanged)]
 
@@ -160,12 +171,12 @@ def test_a_known_annex_is_neither_spread_nor_announced_again() -> None:
 def test_annexes_of_one_author_are_pushed_on_together_each_label_by_its_newest() -> None:
     made = core()
     spread(made, TALKER, TALKER.record(2))
-    said = [TALKER.annex("a", 3), TALKER.annex("b", 4), TALKER.annex("a", 5), TALKER.record(6)]
-    for document in said:
+    documents = [TALKER.annex("a", 3), TALKER.annex("b", 4), TALKER.annex("a", 5), TALKER.record(6)]
+    for document in documents:
         assert spread(made, TALKER, document) == []
     out = made.settle(1.0 + RUMOUR_WINDOW)
     (pushed,) = [message for message in out if isinstance(message, m.Spread)]
-    assert set(unpack(pushed.payload)[1]) == {document.raw for document in said[1:]}
+    assert set(unpack(pushed.payload)[1]) == {document.raw for document in documents[1:]}
 
 
 def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
@@ -189,7 +200,7 @@ def test_new_annexes_are_saved_and_replaced_or_voided_ones_are_deleted() -> None
     assert {second.hash, third.hash} < set(last.obsolete)
 
 
-def test_annexes_that_were_on_disk_are_told_at_the_start() -> None:
+def test_annexes_that_were_on_disk_are_announced_at_the_start() -> None:
     annex = TALKER.annex("a", 2)
     made = Membership(
         MESH.id,
@@ -202,26 +213,26 @@ def test_annexes_that_were_on_disk_are_told_at_the_start() -> None:
         1e6,
         (annex.raw, *OWN.documents(), *TALKER.documents()),
     )
-    (told,) = [message for message in made.begin(0.0) if isinstance(message, m.AnnexesChanged)]
-    assert told.annexes[TALKER.key]["a"].raw == annex.raw
+    (announced,) = [message for message in made.begin(0.0) if isinstance(message, m.AnnexesChanged)]
+    assert announced.annexes[TALKER.key]["a"].raw == annex.raw
 
 
-def test_a_mesh_in_which_nobody_says_anything_is_told_of_no_annexes() -> None:
+def test_no_annexes_are_announced_while_there_are_none() -> None:
     made = core()
     spread(made, TALKER, TALKER.record(2))
     assert settled(made, m.AnnexesChanged) == []
 
 
-def test_an_annex_that_is_refused_is_counted_and_told_to_nobody() -> None:
+def test_an_annex_that_is_refused_is_counted_and_not_passed_on() -> None:
     made = core()
-    forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"said", OTHERS[0].identity)
+    forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"body", OTHERS[0].identity)
     assert made.handle(received(TALKER, pack(Word.DOCUMENTS, [forged.raw])), 1.0) == []
     assert settled(made, m.AnnexesChanged) == []
     assert made.ledger.refused == {"bad-signature": 1}
 
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:
-    def say(name: str, counter: int, now: float) -> list[Message]:
+    def deliver_record(name: str, counter: int, now: float) -> list[Message]:
         return made.handle(received(TALKER, pack(Word.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), now)
 
     def ends(now: float) -> list[str]:
@@ -229,8 +240,8 @@ def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_com
 
     made = core()
     for counter, now in ((5, 1.0), (6, 500.0)):
-        told = [*say("one", counter, now), *say("two", counter, now)]
-        assert [message.problem.code for message in told if isinstance(message, m.Alarm)] == ["double-counter"]
+        out = [*deliver_record("one", counter, now), *deliver_record("two", counter, now)]
+        assert [message.problem.code for message in out if isinstance(message, m.Alarm)] == ["double-counter"]
     assert ends(1.0 + ALARM_LASTS) == [], "there was another"
     assert ends(500.0 + ALARM_LASTS) == ["double-counter"]
     assert ends(501.0 + ALARM_LASTS) == []

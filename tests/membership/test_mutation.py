@@ -14,6 +14,6 @@ def test_each_mutant_is_another_program_that_can_be_read(module: str) -> None:
     found = mutants(module)
     assert len(found) > 40
     assert len({source for _, _, source in found}) == len(found)
-    for line, said, source in found:
+    for line, description, source in found:
         ast.parse(source)
-        assert line, said
+        assert line, description

@@ -24,29 +24,31 @@ MEMBERS = sorted((MESH.founder(f"node {number}", 3 + number, ENDED) for number i
 ALL = {node.key for node in MEMBERS}
 
 
-def saying(node: Node, day: int, seen: dict[NodeKey, int]) -> list[bytes]:
+def reporting(node: Node, day: int, seen: dict[NodeKey, int]) -> list[bytes]:
     """The documents of a node that was always there. Its record says which members it has seen, and on which day."""
-    attendance = PresenceReport(day, TODAY - 900, {key[:KEY_PREFIX_BYTES]: at for key, at in seen.items()})
-    return [*node.certificates, node.record(1, OwnRecord(node.label, presence_report=attendance.packed())).raw]
+    report = PresenceReport(day, TODAY - 900, {key[:KEY_PREFIX_BYTES]: at for key, at in seen.items()})
+    return [*node.certificates, node.record(1, OwnRecord(node.label, presence_report=report.packed())).raw]
 
 
-def all_say(away: Node, since: int, odd: Node | None = None, ahead: int = 0, lies: bool = False) -> list[list[bytes]]:
+def all_report(
+    away: Node, since: int, odd: Node | None = None, ahead: int = 0, lies: bool = False
+) -> list[list[bytes]]:
     """The documents of all members when `away` has been off for `since` days. The clock of `odd` is ahead by some days,
     or it lies: it reports the opposite about which members are there."""
-    said = []
-    for place, node in enumerate(MEMBERS):
+    reports = []
+    for index, node in enumerate(MEMBERS):
         today = TODAY + (ahead if node is odd else 0)
-        others = (*MEMBERS[place + 1 :], *MEMBERS[: place + 1])
+        others = (*MEMBERS[index + 1 :], *MEMBERS[: index + 1])
         there = {other.key: today for other in others if (other is not away) != (lies and node is odd) or other is node}
         if not lies or node is not odd:
             there = {other.key: there.get(other.key, TODAY - since) for other in others}
-        said.append(saying(node, TODAY - since if node is away else today, {} if node is away else there))
-    return said
+        reports.append(reporting(node, TODAY - since if node is away else today, {} if node is away else there))
+    return reports
 
 
-def staying(said: list[list[bytes]]) -> set[NodeKey]:
+def staying(reports: list[list[bytes]]) -> set[NodeKey]:
     ledger = NodeLedger(MESH.id)
-    for documents in said:
+    for documents in reports:
         ledger.take(documents)
     ledger.roster.expire(WALL)
     anew = NodeLedger(MESH.id)
@@ -69,24 +71,24 @@ def test_a_member_ends_a_year_after_the_others_saw_it_whatever_one_of_them_says(
     which: int, since: int, odd: int | None, ahead: int, lies: bool, random: Random
 ) -> None:
     away = MEMBERS[which]
-    said = all_say(away, since, MEMBERS[odd] if odd is not None else None, ahead, lies)
-    random.shuffle(said)
-    assert staying(said) == (ALL if since < YEAR else ALL - {away.key})
+    reports = all_report(away, since, MEMBERS[odd] if odd is not None else None, ahead, lies)
+    random.shuffle(reports)
+    assert staying(reports) == (ALL if since < YEAR else ALL - {away.key})
 
 
-def test_all_stay_of_whom_nobody_was_there() -> None:
-    off = [saying(node, TODAY - 800, {}) for node in MEMBERS]
+def test_all_members_stay_if_all_were_off() -> None:
+    off = [reporting(node, TODAY - 800, {}) for node in MEMBERS]
     assert staying(off) == ALL
 
 
-def test_a_guest_ends_with_its_certificate() -> None:
+def test_a_time_limited_member_ends_with_its_certificate() -> None:
     """It was admitted for a week only."""
-    guest = MESH.founder("guest", WALL - 8 * DAY, grant(expires=WALL - DAY))
-    assert staying([*all_say(MEMBERS[0], 0), saying(guest, TODAY, {})]) == ALL
+    temporary = MESH.founder("temporary", WALL - 8 * DAY, grant(expires=WALL - DAY))
+    assert staying([*all_report(MEMBERS[0], 0), reporting(temporary, TODAY, {})]) == ALL
 
 
 @given(st.binary(max_size=4 + 13 * 10))
-def test_a_malformed_attendance_is_ignored(packed: bytes) -> None:
+def test_a_malformed_report_is_ignored(packed: bytes) -> None:
     found = read_presence_report(packed)
     fits = len(packed) >= 4 and (len(packed) - 4) % 10 == 0 and len(packed) <= 4 + 10 * MAX_NAMED
     assert (found is not None) == fits
@@ -95,9 +97,9 @@ def test_a_malformed_attendance_is_ignored(packed: bytes) -> None:
 def test_a_member_of_an_older_release_stays_as_long_as_others_see_it() -> None:
     old = MEMBERS[2]
     for since, stays in ((0, True), (YEAR - 1, True), (YEAR, False)):
-        said = all_say(old, since)
-        said[2] = old.documents()
-        assert (old.key in staying(said)) == stays
+        reports = all_report(old, since)
+        reports[2] = old.documents()
+        assert (old.key in staying(reports)) == stays
     # If no record says which members are there, as in older releases, all memberships have ended.
     assert staying([node.documents() for node in MEMBERS]) == set()
 
@@ -110,13 +112,13 @@ def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_e
     ring, today = sorted((*MEMBERS, admin), key=lambda node: node.key), TODAY + 40
 
     def seen_by(node: Node, there: list[Node]) -> dict[NodeKey, int]:
-        place = ring.index(node)
-        return {each.key: today for each in (*ring[place + 1 :], *ring[: place + 1]) if each in there}
+        index = ring.index(node)
+        return {each.key: today for each in (*ring[index + 1 :], *ring[: index + 1]) if each in there}
 
-    said = [saying(node, today, seen_by(node, [*honest, admin])) for node in (*honest, admin)]
-    said += [saying(node, today, seen_by(node, ring)) for node in (one, other)]
+    reports = [reporting(node, today, seen_by(node, [*honest, admin])) for node in (*honest, admin)]
+    reports += [reporting(node, today, seen_by(node, ring)) for node in (one, other)]
     ledger = NodeLedger(MESH.id)
-    for documents in said:
+    for documents in reports:
         ledger.take(documents, today * DAY)
     ledger.roster.expire(today * DAY)
     assert set(ledger.members) == {node.key for node in (*honest, admin)}

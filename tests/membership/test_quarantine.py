@@ -32,11 +32,11 @@ def test_of_two_who_used_a_token_on_both_sides_of_a_partition_the_one_stays_that
     assert world.run(60.0, lambda: all(host.members("demo") == expected for host in (admin, peer, first)))
     asked = admin.dashboard.members("demo", ["quarantined"])["members"]
     assert {row["name"] for row in asked} == {"host4"}
-    told = {host.name: host.dashboard.status("demo", 0.0)["problems"] for host in (admin, peer)}
-    assert [problem["code"] for problem in told["host1"]] == ["token-overdrawn"]
-    assert "host4" in told["host1"][0]["message"]
-    assert f"smeg-cli evict demo {asked[0]['node'][:12]}" in told["host1"][0]["hint"]
-    assert not told["host2"]
+    problems = {host.name: host.dashboard.status("demo", 0.0)["problems"] for host in (admin, peer)}
+    assert [problem["code"] for problem in problems["host1"]] == ["token-overdrawn"]
+    assert "host4" in problems["host1"][0]["message"]
+    assert f"smeg-cli evict demo {asked[0]['node'][:12]}" in problems["host1"][0]["hint"]
+    assert not problems["host2"]
 
     admin.ask("evict", mesh="demo", node="host4")
     assert world.run(30.0, lambda: all("host4" not in host.members("demo") for host in (admin, peer, first)))
@@ -78,11 +78,11 @@ def test_a_confirmed_member_stays_without_an_admin_when_its_token_is_overdrawn(
 def test_an_evicted_host_takes_along_whom_it_let_in_by_its_own_token_and_others_on_demand() -> None:
     world = UntracedWorld(4, 5, heartbeat_interval=HB, repair_interval=2.0)
     world.start()
-    admin, host, guest, below, double = world.hosts
+    admin, host, admitted, below, double = world.hosts
     admin.ask("new-mesh", name="demo")
     token = admin.ask("invite", mesh="demo", uses=2)["token"]
     host.ask("join-mesh", token=token)
-    for joiner, by, which in ((guest, host, None), (below, guest, None), (double, host, token)):
+    for joiner, by, which in ((admitted, host, None), (below, admitted, None), (double, host, token)):
         which = which or admin.ask("invite", mesh="demo")["token"]
         joiner.ask("join-mesh", token=led_to(by, which))
     assert world.run(30.0, lambda: len(admin.members("demo")) == 5)
@@ -92,10 +92,10 @@ def test_an_evicted_host_takes_along_whom_it_let_in_by_its_own_token_and_others_
         "host2": "host1", "host3": "host2", "host4": "host3", "host5": "host2"
     }  # fmt: skip
 
-    told = admin.ask("evict", mesh="demo", node="host2")
-    assert {guest["name"]: guest["stays"] for guest in told["guests"]} == {"host3": True, "host5": False}
+    answer = admin.ask("evict", mesh="demo", node="host2")
+    assert {row["name"]: row["stays"] for row in answer["guests"]} == {"host3": True, "host5": False}
     assert world.run(30.0, lambda: set(admin.members("demo")) == {"host1", "host3", "host4"})
 
-    told = admin.ask("evict", mesh="demo", node=told["node"][:12], with_guests=True)
-    assert {guest["name"]: guest["stays"] for guest in told["guests"]} == {"host3": False, "host4": False}
+    answer = admin.ask("evict", mesh="demo", node=answer["node"][:12], with_guests=True)
+    assert {row["name"]: row["stays"] for row in answer["guests"]} == {"host3": False, "host4": False}
     assert world.run(30.0, lambda: set(admin.members("demo")) == {"host1"})

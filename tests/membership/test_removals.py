@@ -13,17 +13,11 @@ from smeg.documents.certificates import AdminCertificate, new_node
 from smeg.documents.keys import Secret, node_key, x25519_public
 from smeg.documents.removes import HistoryList
 from smeg.membership.roster import Verdict
-from tests.builders import VERIFIER, WALL, MadeMesh, Node, NodeLedger
+from tests.builders import VERIFIER, WALL, MadeMesh, NodeLedger
+from tests.membership.replicas import ledger_with
 
 MESH = MadeMesh("roster")
 FOUNDER, SECOND = MESH.founder("founder"), MESH.founder("second")
-
-
-def ledger_with(*nodes: Node) -> NodeLedger:
-    ledger = NodeLedger(MESH.id)
-    for node in nodes:
-        ledger.take(node.documents())
-    return ledger
 
 
 def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() -> None:
@@ -40,15 +34,15 @@ def test_the_nodes_that_an_evicted_peer_admitted_are_orphaned_unless_listed() ->
 
 @pytest.mark.parametrize("between_is_known", [False, True])
 @pytest.mark.parametrize("evict_first", [False, True])
-def test_an_evicted_peer_lets_nobody_in_by_way_of_a_straw_man(between_is_known: bool, evict_first: bool) -> None:
+def test_an_evicted_peer_lets_nobody_in_through_a_second_identity(between_is_known: bool, evict_first: bool) -> None:
     """The evicted peer countersigns a second key of its own, and uses that to countersign a third. The chain still
     leads back to the evicted peer."""
     invite = MESH.invite("many", uses=9)
     peer = MESH.joined("peer", invite, FOUNDER)
-    straw = MESH.joined("straw", invite, peer)
-    smuggled = MESH.joined("smuggled", invite, straw)
+    middleman = MESH.joined("middleman", invite, peer)
+    smuggled = MESH.joined("smuggled", invite, middleman)
     ledger = ledger_with(FOUNDER, peer)
-    steps = [[MESH.evict(peer).raw], straw.documents() if between_is_known else [], smuggled.documents()]
+    steps = [[MESH.evict(peer).raw], middleman.documents() if between_is_known else [], smuggled.documents()]
     for documents in steps if evict_first else steps[::-1]:
         ledger.take(documents)
     assert ledger.roster.verdict(smuggled.key, WALL) is Verdict.ORPHANED
@@ -69,27 +63,27 @@ def test_an_ended_invitation_admits_nobody_whichever_peer_countersigns() -> None
         assert ledger.roster.verdict(returned.key, WALL) is Verdict.ORPHANED
 
 
-def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_they_heard_first() -> None:
+def test_all_agree_about_a_node_that_came_back_and_was_evicted_again_whatever_arrived_first() -> None:
     first, second = MESH.invite("first", uses=9), MESH.invite("second", uses=9)
     stays = [MESH.joined("back", first, FOUNDER), MESH.joined("back", second, FOUNDER, serial=2)]
     others = [MESH.joined("by the first", first, FOUNDER), MESH.joined("by the second", second, FOUNDER)]
     evicts = [MESH.evict(stay, closed=True).raw for stay in stays]
-    found = []
+    members = []
     for known in (evicts, evicts[::-1], evicts[1:]):
         ledger = ledger_with(FOUNDER, *others)
         for raw in known:
             ledger.take([raw])
-        found.append(set(ledger.members))
-    assert found[0] == found[1] == found[2]
-    assert others[1].key not in found[0]
+        members.append(set(ledger.members))
+    assert members[0] == members[1] == members[2]
+    assert others[1].key not in members[0]
 
 
-def test_a_later_evict_of_the_same_node_takes_nothing_back_whatever_the_order() -> None:
+def test_a_later_eviction_of_the_same_node_takes_nothing_back_whatever_the_order() -> None:
     """The node came back with another token. Then another admin evicted it, without knowing everything about the first
     eviction."""
     first, second, other = (MESH.invite(name, uses=9) for name in ("first", "second", "other"))
     stays = MESH.joined("twice", first, FOUNDER), MESH.joined("twice", second, FOUNDER, serial=2)
-    up_its_sleeve = MESH.joined("twice", first, FOUNDER, serial=99)
+    hidden = MESH.joined("twice", first, FOUNDER, serial=99)
     honest, late = MESH.joined("honest", first, FOUNDER), MESH.joined("late", first, SECOND)
     smuggled = MESH.joined("smuggled", other, stays[0])
     deputy = MESH.deputy("deputy", 2)
@@ -99,7 +93,7 @@ def test_a_later_evict_of_the_same_node_takes_nothing_back_whatever_the_order() 
         ledger = ledger_with(FOUNDER, SECOND, honest, smuggled)
         for documents in order:
             ledger.take(documents)
-        ledger.take(up_its_sleeve.documents(7))
+        ledger.take(hidden.documents(7))
         assert set(ledger.members) == {FOUNDER.key, SECOND.key, honest.key}
         anew = NodeLedger(MESH.id)
         anew.take(ledger.everything())
@@ -142,12 +136,18 @@ def test_only_a_removed_node_itself_gets_the_proof_of_its_removal() -> None:
     root = root_certificate(MESH.root)
     about = VERIFIER.read(deputy.admin.raw)
     assert isinstance(about, AdminCertificate)
-    said = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
+    documents = [MESH.lasting_evict(host, closed=True).raw, seal_admin_change(MESH.id, about, root, MESH.root).raw]
     ledger = ledger_with(FOUNDER, host, fellow, admitted, below, by_deputy)
-    ledger.take([root.raw, *said])
+    ledger.take([root.raw, *documents])
     assert set(ledger.members) == {FOUNDER.key}
     assert ledger.roster.proof_of_removal(FOUNDER.key, x25519_public(FOUNDER.curve)) == []
-    for node, why in (host, said[0]), (fellow, said[0]), (admitted, said[0]), (below, said[0]), (by_deputy, said[1]):
+    for node, why in (
+        (host, documents[0]),
+        (fellow, documents[0]),
+        (admitted, documents[0]),
+        (below, documents[0]),
+        (by_deputy, documents[1]),
+    ):
         assert ledger.roster.proof_of_removal(node.key, x25519_public(FOUNDER.curve)) == []
         assert [remove.raw for remove in ledger.roster.proof_of_removal(node.key, x25519_public(node.curve))] == [why]
         own = ledger_with(node)
@@ -165,7 +165,7 @@ def test_a_countersignature_under_a_newer_certificate_stays_valid() -> None:
 
 
 @pytest.mark.parametrize("evict_first", [False, True])
-def test_an_evicted_node_has_no_second_certificate_up_its_sleeve(evict_first: bool) -> None:
+def test_an_evicted_node_cannot_return_with_a_second_certificate(evict_first: bool) -> None:
     """With one token it may have got many certificates, with any serials, before it was evicted under the first one."""
     invite = MESH.invite("many", uses=9)
     shown, hidden = MESH.joined("peer", invite, FOUNDER), MESH.joined("peer", invite, FOUNDER, serial=2**53 - 1)

@@ -16,16 +16,28 @@ from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
 from smeg.membership.repair import MAX_LISTED, MAX_RANGES
 from smeg.wire import Word, pack, unpack
-from tests.builders import QUICK, VERIFIER, WALL, MadeMesh
+from tests.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
 from tests.membership.replicas import merged
 
 MESH = MadeMesh("repair")
-NODES = [MESH.founder(f"node {number}") for number in range(40)]
+
+
+@cache
+def node(number: int) -> Node:
+    return MESH.founder(f"node {number}")
+
+
+NODES = [node(number) for number in range(40)]
 
 
 @cache
 def documents_of(number: int, counter: int) -> list[bytes]:
-    return MESH.founder(f"node {number}").documents(counter)
+    return node(number).documents(counter)
+
+
+@cache
+def annex(number: int, label: int, counter: int) -> bytes:
+    return node(number).annex(f"label {label}", counter).raw
 
 
 def knowing(counters: dict[int, int]) -> Ledger:
@@ -38,21 +50,21 @@ def knowing(counters: dict[int, int]) -> Ledger:
 def converse(left: Ledger, right: Ledger) -> tuple[int, int, int]:
     """Let two ledgers repair each other. Returns the bytes of messages without documents, the bytes of messages with
     documents, and the number of messages."""
-    said = documents = messages = 0
+    overhead = documents = messages = 0
     waiting = deque([(right, left, left.repair.opening())])
     while waiting:
-        hearer, speaker, payload = waiting.popleft()
+        receiver, sender, payload = waiting.popleft()
         messages += 1
         word, items = unpack(payload)
         if word is Word.DOCUMENTS:
             documents += len(payload)
-            incomplete = hearer.take(items, WALL).incomplete
+            incomplete = receiver.take(items, WALL).incomplete
             if incomplete:
-                waiting.append((speaker, hearer, hearer.repair.need(sorted(incomplete))))
+                waiting.append((sender, receiver, receiver.repair.need(sorted(incomplete))))
             continue
-        said += len(payload)
-        waiting.extend((speaker, hearer, answer) for answer in hearer.repair.answer(word, items))
-    return said, documents, messages
+        overhead += len(payload)
+        waiting.extend((sender, receiver, answer) for answer in receiver.repair.answer(word, items))
+    return overhead, documents, messages
 
 
 COUNTERS = st.dictionaries(st.integers(0, len(NODES) - 1), st.integers(1, 3), max_size=len(NODES))
@@ -98,11 +110,11 @@ def test_somebody_unknown_comes_with_its_certificates() -> None:
     assert NODES[30].key in one.roster.members
 
 
-def test_equal_replicas_say_one_word() -> None:
+def test_equal_replicas_exchange_one_message() -> None:
     known = {number: 1 for number in range(20)}
-    said, documents, messages = converse(knowing(known), knowing(known))
+    overhead, documents, messages = converse(knowing(known), knowing(known))
     assert (documents, messages) == (0, 1)
-    assert said < 16
+    assert overhead < 16
 
 
 # Costs.
@@ -131,14 +143,14 @@ def conversation(size: int, differ: int) -> tuple[int, int, int]:
 
 
 def test_the_cost_of_a_repair_follows_the_difference_and_not_the_size_of_the_mesh() -> None:
-    said, _, messages = conversation(600, 1)
-    assert said < 2 * conversation(60, 1)[0], "one level of ranges more"
+    overhead, _, messages = conversation(600, 1)
+    assert overhead < 2 * conversation(60, 1)[0], "one level of ranges more"
     assert messages <= 7
     for differ in (4, 16):
-        assert conversation(600, differ)[0] < differ * said
+        assert conversation(600, differ)[0] < differ * overhead
 
 
-def test_ranges_that_differ_are_told_of_together() -> None:
+def test_ranges_that_differ_are_described_in_one_message() -> None:
     for most in (MAX_RANGES, 1):
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(repair, "MAX_RANGES", most)
@@ -184,23 +196,22 @@ def test_a_node_is_asked_for_by_the_beginning_of_its_key_and_a_short_one_names_n
 
 # Annexes.
 
-SAYING = st.sets(st.tuples(st.integers(0, 5), st.integers(0, 30), st.integers(1, 3)), max_size=40)
+ANNEXES = st.sets(st.tuples(st.integers(0, 5), st.integers(0, 30), st.integers(1, 3)), max_size=40)
 """The author, label and counter of each annex."""
 
 
-def saying(known: dict[int, int], annexes: set[tuple[int, int, int]]) -> Ledger:
+def with_annexes(known: dict[int, int], annexes: set[tuple[int, int, int]]) -> Ledger:
     made = knowing(known)
-    said = (NODES[number].annex(f"label {label}", counter).raw for number, label, counter in annexes)
-    made.take(said, WALL)
+    made.take((annex(*each) for each in annexes), WALL)
     return made
 
 
 @QUICK
-@given(COUNTERS, COUNTERS, SAYING, SAYING)
-def test_annexes_are_repaired_with_what_they_stand_beside(
+@given(COUNTERS, COUNTERS, ANNEXES, ANNEXES)
+def test_annexes_are_repaired_together_with_records(
     left: dict[int, int], right: dict[int, int], ours: set[tuple[int, int, int]], theirs: set[tuple[int, int, int]]
 ) -> None:
-    one, other = saying(left, ours), saying(right, theirs)
+    one, other = with_annexes(left, ours), with_annexes(right, theirs)
     both = merged(one.replica, other.replica)
     for _ in range(3):
         converse(one, other)
@@ -210,23 +221,23 @@ def test_annexes_are_repaired_with_what_they_stand_beside(
 def test_one_lost_annex_of_many_is_found_and_comes_alone() -> None:
     known = {number: 1 for number in range(len(NODES))}
     annexes = {(number, label, 2) for number in range(5) for label in range(100)}
-    one, other = saying(known, annexes), saying(known, annexes - {(3, 42, 2)})
-    for speaker, hearer in ((one, other), (other, one)):
-        speaker, hearer = speaker.fork(), hearer.fork()
-        said, documents, _ = converse(speaker, hearer)
-        assert speaker.replica == hearer.replica
+    one, other = with_annexes(known, annexes), with_annexes(known, annexes - {(3, 42, 2)})
+    for sender, receiver in ((one, other), (other, one)):
+        sender, receiver = sender.fork(), receiver.fork()
+        overhead, documents, _ = converse(sender, receiver)
+        assert sender.replica == receiver.replica
         assert documents < 3 * len(NODES[3].annex("label 42", 2).raw + NODES[3].record().raw)
-        assert said < 3000
+        assert overhead < 3000
 
 
 def test_an_empty_replica_gets_annexes_after_everything_else() -> None:
-    told = [
+    sent = [
         raw
-        for payload in saying({0: 1, 1: 1}, {(0, 1, 2), (1, 1, 2)}).repair.everything()
+        for payload in with_annexes({0: 1, 1: 1}, {(0, 1, 2), (1, 1, 2)}).repair.everything()
         for raw in unpack(payload)[1]
     ]
-    said = {NODES[number].annex("label 1", 2).raw for number in (0, 1)}
-    assert set(told[-2:]) == said
+    annexes = {NODES[number].annex("label 1", 2).raw for number in (0, 1)}
+    assert set(sent[-2:]) == annexes
 
 
 @pytest.mark.parametrize("word", [Word.HELD, Word.LACK])
@@ -240,7 +251,7 @@ def test_a_malformed_list_of_annexes_is_refused(word: Word, items: list[bytes]) 
 
 
 def test_a_claim_of_unknown_annexes_causes_one_request_and_a_finite_answer() -> None:
-    ledger = saying({1: 1}, {(1, 1, 2)})
+    ledger = with_annexes({1: 1}, {(1, 1, 2)})
     answers = ledger.repair.answer(Word.HELD, [NODES[1].key, bytes(8 * 5)])
     assert [unpack(answer)[0] for answer in answers] == [Word.DOCUMENTS, Word.LACK]
     assert ledger.repair.answer(Word.LACK, [NODES[1].key, NODES[1].annex("label 1", 2).hash[:8]]) == []

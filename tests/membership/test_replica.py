@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.records import MAX_STEP, OwnRecord, Record
+from smeg.documents.records import MAX_STEP, Record
 from smeg.documents.removes import Remove
 from smeg.errors import RemoteError
 from smeg.membership.replica import Outcome, Replica
@@ -73,15 +73,15 @@ def test_of_each_node_the_newest_record_counts(which: list[int]) -> None:
 def test_the_digest_of_a_node_is_what_every_version_computes() -> None:
     """Otherwise two versions would compare their replicas again and again, and never find them equal."""
     record, evict, leave = record_of(NODE.record(2)), remove_of(MESH.evict(NODE)), remove_of(NODE.leave(3))
-    for marks, held in ((b"\1\0\0", [record]), (b"\1\0\1", [record, leave]), (b"\1\1\0", [record, evict])):
-        made = replica_of(held)
-        hashes = b"".join(each.hash for each in held)
+    for marks, stored in ((b"\1\0\0", [record]), (b"\1\0\1", [record, leave]), (b"\1\1\0", [record, evict])):
+        made = replica_of(stored)
+        hashes = b"".join(each.hash for each in stored)
         assert made.digest.of() == digest_of_one(marks + hashes)
         annexes = [annex_of(NODE.annex(label)) for label in ("one", "two")]
         for annex in annexes:
             made.attach(annex)
-        said = blake2b(b"".join(sorted(annex.hash for annex in annexes)), digest_size=32).digest()
-        assert made.digest.of() == digest_of_one(marks + hashes + said)
+        annexes_hash = blake2b(b"".join(sorted(annex.hash for annex in annexes)), digest_size=32).digest()
+        assert made.digest.of() == digest_of_one(marks + hashes + annexes_hash)
 
 
 def digest_of_one(known: bytes) -> bytes:
@@ -93,26 +93,6 @@ def test_the_vector_clock_is_the_counters_of_the_newest_records() -> None:
     for counter in (3, 1, 7, 5):
         made.add(record_of(NODE.record(counter)))
     assert made.clock() == {NODE.key: 7}
-
-
-@pytest.mark.parametrize("turned", [False, True])
-def test_of_two_records_with_one_counter_the_lower_hash_wins_and_it_is_said(turned: bool) -> None:
-    both = [record_of(NODE.record(4)), record_of(NODE.record(4, OwnRecord("twin")))]
-    low, high = sorted(both, key=lambda record: record.document.hash)
-    made = Replica()
-    first, second = (high, low) if turned else (low, high)
-    assert made.add(first) is Outcome.NEWER
-    assert made.add(second) is (Outcome.CONFLICT_WON if turned else Outcome.CONFLICT_LOST)
-    assert made.records[NODE.key] is low
-    assert made.add(low) is Outcome.KNOWN
-
-
-def test_a_replayed_older_record_changes_nothing() -> None:
-    made = Replica()
-    made.add(record_of(NODE.record(9)))
-    before = made.digest.of()
-    assert made.add(record_of(NODE.record(8))) is Outcome.OLDER
-    assert made.digest.of() == before
 
 
 def test_a_counter_beyond_its_largest_step_is_refused_and_the_author_can_still_update() -> None:
@@ -127,54 +107,54 @@ def test_a_counter_beyond_its_largest_step_is_refused_and_the_author_can_still_u
     assert made.add(record_of(NODE.record(6 + MAX_STEP))) is Outcome.NEWER
 
 
-@pytest.fixture(params=[False, True], ids=["in order", "turned round"])
-def turn(request: pytest.FixtureRequest) -> bool:
+@pytest.fixture(params=[False, True], ids=["in order", "in reverse"])
+def in_reverse(request: pytest.FixtureRequest) -> bool:
     return bool(request.param)
 
 
-def present_after(statements: Sequence[Record | Remove], turned: bool, *memberships: Node) -> bool:
+def present_after(statements: Sequence[Record | Remove], in_reverse: bool, *memberships: Node) -> bool:
     ledger = NodeLedger(MESH.id)
     ledger.take(raw for node in memberships for raw in node.certificates)
-    fill(ledger.replica, reversed(statements) if turned else statements)
+    fill(ledger.replica, reversed(statements) if in_reverse else statements)
     assert ledger.roster.certified(NODE.key) is not None
     return not ledger.roster.is_removed(NODE.key)
 
 
-def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(turn: bool) -> None:
+def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(in_reverse: bool) -> None:
     again = MESH.founder(serial=NODE.serial + 1)
     leave = remove_of(NODE.leave(3))
-    assert present_after([record_of(NODE.record(2))], turn, NODE)
-    assert not present_after([record_of(NODE.record(2)), leave], turn, NODE)
-    assert present_after([record_of(NODE.record(2)), leave, record_of(again.record(4))], turn, NODE, again)
+    assert present_after([record_of(NODE.record(2))], in_reverse, NODE)
+    assert not present_after([record_of(NODE.record(2)), leave], in_reverse, NODE)
+    assert present_after([record_of(NODE.record(2)), leave, record_of(again.record(4))], in_reverse, NODE, again)
 
 
-def test_an_evict_beats_every_record_and_leave_of_its_serial_for_ever(turn: bool) -> None:
+def test_an_evict_beats_every_record_and_leave_of_its_serial_for_ever(in_reverse: bool) -> None:
     evict = remove_of(MESH.evict(NODE))
     for counter in (1, 5, MAX_STEP):
         leave = remove_of(NODE.leave(counter + 1))
         documents: list[Record | Remove] = [record_of(NODE.record(counter)), evict, leave]
-        assert not present_after(documents, turn, NODE)
-        assert not present_after(documents[:2], turn, NODE), "without the leave"
+        assert not present_after(documents, in_reverse, NODE)
+        assert not present_after(documents[:2], in_reverse, NODE), "without the leave"
     again = MESH.founder(serial=NODE.serial + 1)
-    assert present_after([record_of(again.record(1)), evict], turn, NODE, again)
+    assert present_after([record_of(again.record(1)), evict], in_reverse, NODE, again)
 
 
-def test_nothing_that_an_evicted_node_signs_displaces_the_evict(turn: bool) -> None:
+def test_nothing_that_an_evicted_node_signs_displaces_the_eviction(in_reverse: bool) -> None:
     """Otherwise a leave with a later serial would count as the newer remove. Then nodes that the evicted one had
     smuggled in would be members again."""
     evict, leave = remove_of(MESH.evict(NODE)), remove_of(NODE.leave(2, serial=2**53 - 1))
     made = Replica()
-    for remove in (leave, evict) if turn else (evict, leave):
+    for remove in (leave, evict) if in_reverse else (evict, leave):
         made.add_remove(remove)
     assert dict(made.admin_documents) == {NODE.key: evict}
     assert dict(made.leaves) == {NODE.key: leave}
 
 
-def test_after_an_evict_and_a_new_invitation_a_node_can_still_leave(turn: bool) -> None:
+def test_after_an_eviction_and_a_new_invitation_a_node_can_still_leave(in_reverse: bool) -> None:
     again = MESH.founder(serial=NODE.serial + 1)
     documents: list[Record | Remove] = [
         remove_of(MESH.evict(NODE)),
         record_of(again.record(5)),
         remove_of(again.leave(6)),
     ]
-    assert not present_after(documents, turn, NODE, again)
+    assert not present_after(documents, in_reverse, NODE, again)

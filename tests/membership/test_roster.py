@@ -14,6 +14,7 @@ from smeg.documents.records import Record
 from smeg.documents.removes import Confirmation, Leave, NodeEviction, Remove, Revocation
 from smeg.membership.roster import Roster, Verdict
 from tests.builders import DAY, QUICK, VERIFIER, WALL, MadeMesh, Node, NodeLedger, grant
+from tests.membership.replicas import ledger_with
 from tests.membership.universe import universe
 
 MESH = MadeMesh("roster")
@@ -67,7 +68,7 @@ def definition(ledger: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
                 return True
         return any(evicted(stay, evict) for evict in about(key))
 
-    def judge(key: NodeKey) -> Verdict:
+    def verdict(key: NodeKey) -> Verdict:
         stay = stay_of[key]
         if gone(key):
             return Verdict.REMOVED
@@ -90,7 +91,7 @@ def definition(ledger: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
             return Verdict.QUARANTINED
         return Verdict.EXPIRED if stay.given.expires <= wall else Verdict.MEMBER
 
-    return {key: judge(key) for key in records}
+    return {key: verdict(key) for key in records}
 
 
 def agrees(ledger: NodeLedger, wall: int = WALL) -> None:
@@ -127,7 +128,7 @@ def test_after_every_statement_the_roster_is_what_the_definition_says(order: lis
 
 @QUICK
 @given(ORDERS, st.lists(st.integers(-20, 20), min_size=1, max_size=6))
-def test_a_clock_that_goes_on_or_back_is_judged_as_if_it_had_always_been_so(order: list[int], moves: list[int]) -> None:
+def test_a_clock_that_goes_on_or_back_gives_the_verdicts_of_the_new_time(order: list[int], moves: list[int]) -> None:
     ledger = NodeLedger(universe().mesh.id)
     chunk = len(order) // len(moves) + 1
     for at, move in enumerate(moves):
@@ -166,20 +167,13 @@ def test_replicas_that_lost_different_messages_agree_after_they_compared(orders:
     agrees(ledgers[0])
 
 
-def ledger_with(*nodes: Node) -> NodeLedger:
-    ledger = NodeLedger(MESH.id)
-    for node in nodes:
-        ledger.take(node.documents())
-    return ledger
-
-
 def test_a_member_has_the_address_that_everyone_computes() -> None:
     ledger = ledger_with(FOUNDER)
     member = ledger.members[FOUNDER.key]
     assert member.address == overlay_address(MESH.id, x25519_public(FOUNDER.wireguard), 0)
 
 
-def test_an_overdrawn_invite_quarantines_all_its_users_and_one_evict_frees_the_rest() -> None:
+def test_an_overdrawn_invite_quarantines_all_its_users_and_one_eviction_frees_the_rest() -> None:
     invite = MESH.invite("two", uses=2)
     users = [MESH.joined(f"user {index}", invite, by) for index, by in enumerate((FOUNDER, SECOND, FOUNDER))]
     sides = [ledger_with(FOUNDER, SECOND, *users), ledger_with(FOUNDER, SECOND, *users[::-1])]
@@ -235,7 +229,7 @@ def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial()
     assert ledger.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
 
 
-def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> None:
+def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
     """A member may countersign a node that it has made up, with the keys of another node."""
     invite = MESH.invite("many", uses=9)
     victim, old = MESH.joined("victim", invite, FOUNDER), MESH.joined("old", invite, FOUNDER, proven=False)
@@ -250,26 +244,26 @@ def test_a_key_belongs_to_who_has_proven_to_hold_it_whatever_came_first() -> Non
     assert {old.key, twin.key} <= set(ledger_with(FOUNDER, SECOND, twin, old).members)
 
 
-def test_one_members_update_does_not_judge_everybody_again() -> None:
+def test_one_members_update_checks_only_that_member() -> None:
     """In a mesh of thousands, all members may have joined with one invitation. An update has to cost the same there."""
     invite = MESH.invite("crowd", uses=60)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER) for index in range(60)]
     ledger = ledger_with(FOUNDER, *crowd)
     assert len(ledger.members) == 61
-    judged: list[NodeKey] = []
+    checked: list[NodeKey] = []
     original = ledger.roster.verdict
 
     class Counting(Roster):
         def verdict(self, node: NodeKey, wall: int) -> Verdict:
-            judged.append(node)
+            checked.append(node)
             return original(node, wall)
 
     counting = Counting(ledger.mesh, ledger.replica, ledger.chain)
     counting.update(ledger.replica, WALL)
-    judged.clear()
+    checked.clear()
     ledger.replica.add(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
     counting.update([crowd[7].key], WALL)
-    assert judged == [crowd[7].key]
+    assert checked == [crowd[7].key]
 
 
 def test_a_member_expires_at_its_time_and_not_before() -> None:

@@ -3,8 +3,8 @@ messages pass."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
+from functools import cache
 
 import pytest
 from hypothesis import given
@@ -19,26 +19,25 @@ from smeg.errors import RemoteError
 from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
 from smeg.messages import Channel
 from smeg.model.members import Members
-from tests.builders import QUICK, MadeMesh, Node, NodeLedger, grant
+from tests.builders import QUICK, MadeMesh, Node, grant
+from tests.membership.replicas import ledger_with
 
 HOME, WORK = MadeMesh("home"), MadeMesh("work")
 FOUNDER, OTHER = HOME.founder(), WORK.founder()
 CLIENT = HOME.joined("client", HOME.invite("clients"), FOUNDER, given=grant(Role.CLIENT))
 STRANGER = bytes(range(32))
-PLACE = (Endpoint("192.0.2.9", 1),)
+ENDPOINTS = (Endpoint("192.0.2.9", 1),)
 
 
-def changed(mesh: MadeMesh, nodes: Iterable[Node]) -> m.MembersChanged:
-    ledger = NodeLedger(mesh.id)
-    for node in nodes:
-        ledger.take(node.documents())
-    return m.MembersChanged(mesh.id, ledger.roster.version, Members.of(ledger.members))
+@cache
+def changed(mesh: str, *nodes: Node) -> m.MembersChanged:
+    return m.MembersChanged(mesh, 1, ledger_with(*nodes).members)
 
 
 def board() -> Switchboard:
     made = Switchboard()
-    made.members_changed(changed(HOME, [FOUNDER, CLIENT]))
-    made.members_changed(changed(WORK, [OTHER]))
+    made.members_changed(changed(HOME.id, FOUNDER, CLIENT))
+    made.members_changed(changed(WORK.id, OTHER))
     return made
 
 
@@ -71,7 +70,7 @@ def test_a_member_of_one_mesh_is_a_stranger_in_another(channel: Channel) -> None
 @pytest.mark.parametrize("channel", Channel)
 def test_a_dialled_stranger_may_only_answer_in_that_mesh(channel: Channel) -> None:
     made = board()
-    made.dialled(m.Dial(HOME.id, STRANGER, PLACE))
+    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert passes(made, STRANGER, HOME.id, channel) == (channel in (Channel.JOIN, *FROM_THE_DIALLED))
     assert passes(made, STRANGER, WORK.id, channel) == (channel is Channel.JOIN)
 
@@ -84,14 +83,14 @@ def test_a_client_is_dialled_only_in_a_network_of_this_host() -> None:
     assert made.endpoints_of(curve(CLIENT)) == (), "a refusal there would prove nothing"
 
 
-def test_the_sender_is_whose_key_was_proven() -> None:
+def test_the_sender_is_the_member_with_the_proven_key() -> None:
     assert board().receive(curve(CLIENT), HOME.id, b"M", b"").sender == CLIENT.key
     assert board().receive(STRANGER, HOME.id, b"J", b"").sender is None
 
 
 def test_an_evicted_node_is_a_stranger() -> None:
     made = board()
-    made.members_changed(changed(HOME, [FOUNDER]))
+    made.members_changed(changed(HOME.id, FOUNDER))
     assert not passes(made, curve(CLIENT), HOME.id, Channel.MEMBERSHIP)
     assert curve(CLIENT) not in made.curves
     with pytest.raises(RemoteError):
@@ -100,7 +99,7 @@ def test_an_evicted_node_is_a_stranger() -> None:
 
 @QUICK
 @given(st.binary(max_size=40), st.text(max_size=40) | st.just(HOME.id), st.binary(max_size=3))
-def test_any_head_is_a_message_or_an_error_about_others(key: bytes, mesh: str, channel: bytes) -> None:
+def test_any_head_is_a_message_or_a_remote_error(key: bytes, mesh: str, channel: bytes) -> None:
     try:
         received = board().receive(key, mesh, channel, b"")
     except RemoteError:
@@ -127,20 +126,20 @@ def test_a_key_leads_to_its_holders_and_to_where_they_are_dialled_mesh_by_mesh()
     assert made.endpoints_of(STRANGER) == ()
 
 
-def test_a_guest_is_reached_where_it_was_dialled_or_over_its_own_connection() -> None:
+def test_a_stranger_is_reached_where_it_was_dialled_or_over_its_own_connection() -> None:
     made = board()
-    guest = m.SendGuest(HOME.id, Channel.WELCOME, STRANGER, b"")
-    assert made.line(guest).endpoints == ()
-    made.dialled(m.Dial(HOME.id, STRANGER, PLACE))
-    assert made.line(guest).endpoints == PLACE
+    to_stranger = m.SendGuest(HOME.id, Channel.WELCOME, STRANGER, b"")
+    assert made.line(to_stranger).endpoints == ()
+    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
+    assert made.line(to_stranger).endpoints == ENDPOINTS
 
 
 def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:
     nodes = sorted((HOME.founder(f"twin {index}") for index in range(2)), key=lambda node: node.key)
-    message = changed(HOME, nodes)
+    message = changed(HOME.id, *nodes)
     low, high = (message.members[node.key] for node in nodes)
-    standing = replace(high.certified, curve=low.certified.curve)
-    claimed = {low.key: low, high.key: type(high)(high.key, high.record, standing, high.address)}
+    certified = replace(high.certified, curve=low.certified.curve)
+    claimed = {low.key: low, high.key: type(high)(high.key, high.record, certified, high.address)}
     made = Switchboard()
     made.members_changed(m.MembersChanged(HOME.id, 1, Members.of(claimed)))
     assert made.receive(curve(nodes[0]), HOME.id, b"M", b"").sender == low.key
@@ -148,7 +147,7 @@ def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:
 
 def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
     made = board()
-    made.dialled(m.Dial(HOME.id, STRANGER, PLACE))
+    made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert made.meshes_of(STRANGER) == [HOME.id]
     made.mesh_stopped(HOME.id)
     assert [curve(node) in made.curves for node in (OTHER, FOUNDER, CLIENT)] == [True, False, False]

@@ -30,10 +30,10 @@ def test_a_router_may_shift_all_ports_alike() -> None:
 
 @QUICK
 @given(PLACES, st.lists(PLACES, max_size=8))
-def test_published_places_are_kept_and_none_is_named_twice(found: Endpoint, published: list[Endpoint]) -> None:
-    for places in (gossip_endpoints(found, tuple(published)), tunnel_endpoints(found, tuple(published))):
-        assert set(published) <= set(places)
-        assert len(set(places)) == len(places)
-        assert all(0 < place.port < 65536 for place in places)
-        assert {place.host for place in places} <= {found.host, *(place.host for place in published)}
-        assert bool(places) == bool(published)
+def test_published_endpoints_are_kept_and_none_is_named_twice(found: Endpoint, published: list[Endpoint]) -> None:
+    for endpoints in (gossip_endpoints(found, tuple(published)), tunnel_endpoints(found, tuple(published))):
+        assert set(published) <= set(endpoints)
+        assert len(set(endpoints)) == len(endpoints)
+        assert all(0 < endpoint.port < 65536 for endpoint in endpoints)
+        assert {endpoint.host for endpoint in endpoints} <= {found.host, *(endpoint.host for endpoint in published)}
+        assert bool(endpoints) == bool(published)
