@@ -79,6 +79,11 @@ END_TIMEOUT = sum(timeout for _, timeout in STAGES) + 2.0
 
 def production(config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None) -> ActorEnvironment:
     """The environment of the daemon, which touches the real world."""
+
+    def for_config(changed: Config) -> ActorEnvironment:
+        configure_logs(changed.log_level, changed.log_format)
+        return production(changed, runtime, read_config)
+
     real = config.has_interfaces
     return ActorEnvironment(
         config,
@@ -94,7 +99,7 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         notify_ready=notify_ready if real else lambda _: notify(READY),
         remove_later=remove_later if real else lambda: None,
         read_config=read_config,
-        for_config=lambda changed: production(changed, runtime, read_config),
+        for_config=for_config,
     )
 
 

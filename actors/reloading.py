@@ -14,7 +14,6 @@ from dataclasses import replace
 from actors.address import ActorKind
 from actors.environment import ActorEnvironment
 from actors.factory import ActorFactory
-from actors.logs import configure_logs
 from actors.meshes import Meshes
 from actors.runtime import Runtime
 from actors.supervision import NodeProblems, Supervisor
@@ -107,7 +106,6 @@ class ReloadHandler:
         config, before = change.effective, self._factory.environment
         assert before.for_config is not None, "the configuration of a simulated host never changes"
         self._factory.environment = before.for_config(config)
-        configure_logs(config.log_level, config.log_format)
         changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
         self.warn_of_unused()

@@ -163,11 +163,12 @@ def test_an_actor_that_fails_during_the_end_neither_delays_it_nor_comes_back(wor
     assert devices_of(host).existing == []
 
 
-def test_a_device_actor_that_fails_during_a_restart_of_the_daemon_leaves_its_interface(world: World) -> None:
+@pytest.mark.parametrize("stays", [m.Leftovers.TUNNELS, m.Leftovers.EVERYTHING])
+def test_interfaces_stay_for_the_next_daemon_even_if_a_device_actor_fails(world: World, stays: m.Leftovers) -> None:
     host = world.hosts[1]
     device = actor_of(host, ActorKind.DEVICE, "one")
     vars(device)["end"] = lambda: raising(m.Stop(), 0.0)
-    actors(host)["node"].address.tell(m.Shutdown(m.Leftovers.EVERYTHING))
+    actors(host)["node"].address.tell(m.Shutdown(stays))
     assert world.run(5.0, lambda: bool(host.ended))
     assert devices_of(host).existing == ["smeg-one", "smeg-two"]
 

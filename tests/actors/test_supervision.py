@@ -2,18 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from actors.address import ActorKind
+from actors.base import Actor
+from actors.environment import ActorEnvironment, OptionalActor
+from actors.meshes import LOAD_RETRY
 from actors.node import Node
 from actors.supervision import DAY, STOP_TIMEOUT, NodeProblems
 from actors.wiring import OF_A_MESH
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.backoff import FORGIVEN_AFTER
+from smeg.config.configuration import Config, defaults
+from smeg.core import Message
 from smeg.errors import LocalError, Problem
+from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.actors.failing import (
     actor_of,
@@ -353,3 +362,69 @@ def test_a_mesh_for_which_no_configured_port_is_left_takes_any() -> None:
     for name in ("one", "two"):
         host.ask("new-mesh", name=name)
     assert world.run(1.0, lambda: is_working(host, "one") and is_working(host, "two"))
+
+
+def test_a_mesh_that_cannot_be_read_is_read_again_later(world: World) -> None:
+    host = world.hosts[1]
+
+    def unreadable(mesh: str) -> StoredMesh:
+        del vars(host.disk)["load_mesh"]
+        raise LocalError("store-failed", "input/output error")
+
+    vars(host.disk)["load_mesh"] = unreadable
+    fail(actor_of(host, ActorKind.MESH, "one"))
+    assert world.run(1.0, lambda: "store-failed" in codes(host))
+    assert world.run(LOAD_RETRY + 1.0, lambda: is_working(host, "one"))
+
+
+class ConfirmingExit(Actor):
+    """Plays the Exit actor, and answers every command."""
+
+    role = ActorKind.EXIT
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        return [m.Reply(message.ticket, {"by": self.address.actor_id})] if isinstance(message, m.Request) else []
+
+
+def host_with_exit(state_dir: Path) -> Host:
+    world = World(1, 1)
+    world.start()
+    world.runtime.tolerant = True
+    (host,) = world.hosts
+    node = actors(host)["node"]
+    assert isinstance(node, Node)
+    simulated = node._factory.environment
+
+    def for_config(config: Config) -> ActorEnvironment:
+        exit_actor = OptionalActor(lambda _: ConfirmingExit(host.runtime), (config.shared,))
+        return replace(simulated, config=config, optional={ActorKind.EXIT: exit_actor}, for_config=for_config)
+
+    node._factory.environment = for_config(replace(defaults("own", True, {}), state_dir=state_dir))
+    return host
+
+
+def test_a_setting_is_confirmed_by_the_exit_actor_that_has_it(tmp_path: Path) -> None:
+    host = host_with_exit(tmp_path)
+    first, same, changed = (host.ask("ipv4", on=on)["by"] for on in (True, True, False))
+    assert first == same != changed
+
+
+def test_a_command_in_the_inbox_of_an_exit_actor_that_fails_is_answered(tmp_path: Path) -> None:
+    host = host_with_exit(tmp_path)
+    host.ask("ipv4", on=True)
+    vars(actor_of(host, ActorKind.EXIT))["handle"] = raising
+    with pytest.raises(LocalError, match="the setting is saved"):
+        host.ask("ipv4", within=0.1, on=True)
+    assert host.ask("ipv4", within=0.1, on=False), "a new setting does not wait for the time of the restart"
+
+
+def test_the_last_error_of_an_actor_is_shown_for_a_day() -> None:
+    world = World(1, 1)
+    world.start()
+    world.runtime.tolerant = True
+    (host,) = world.hosts
+    fail(actor_of(host, ActorKind.ROUTING))
+    world.run(DAY - 1.0)
+    assert row_of(host, ActorKind.ROUTING)["last_error"]
+    world.run(2.0)
+    assert not row_of(host, ActorKind.ROUTING)["last_error"]
