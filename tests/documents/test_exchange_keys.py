@@ -36,7 +36,12 @@ def test_both_ends_make_the_same_proof_and_nobody_else_does() -> None:
     assert proof != possession(secret("third"), x25519_public(ONE), b"message")
 
 
-@pytest.mark.parametrize("other", [b"", bytes(31), bytes(33), x25519_public(ONE)[:-1], x25519_public(ONE) + b"\0"])
+SMALL_ORDER = (bytes(32), b"\1" + bytes(31))
+
+
+@pytest.mark.parametrize(
+    "other", [*SMALL_ORDER, b"", bytes(31), bytes(33), x25519_public(ONE)[:-1], x25519_public(ONE) + b"\0"]
+)
 def test_an_invalid_key_proves_nothing(other: bytes) -> None:
     with pytest.raises(RemoteError):
         possession(ONE, other, b"message")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from random import Random
 from typing import TypeVar
 
@@ -50,12 +51,8 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
 
 
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
-    made, asker = core(), OTHERS[0]
-    payload = presentation(EMPTY, [document.raw for document in asker.credentials], read_record(asker.record(1)))
-    introduction = m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(asker.curve), payload)
-    payloads = [
-        unpack(message.payload) for message in made.handle(introduction, 1.0) if isinstance(message, m.SendGuest)
-    ]
+    out = core().handle(introduction_of(OTHERS[0]), 1.0)
+    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendGuest)]
     assert {word for word, _ in payloads} == {Word.STATE}
     documents = [raw for _, items in payloads for raw in items]
     for node in (OWN, TALKER):
@@ -91,19 +88,42 @@ def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkey
     assert len(whole.ledger.roster.members) == 12
 
 
-def test_the_answers_to_one_member_are_rate_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(membership, "ANSWER_BURST", 20_000.0)
+def introduction_of(node: Node) -> m.Received:
+    """The request of a member that has no documents but its own."""
+    payload = presentation(EMPTY, node.certificates, read_record(node.record(1)))
+    return m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(node.curve), payload)
+
+
+def repair_request_of(node: Node) -> m.Received:
+    return received(node, pack(Word.NEED, [other.key for other in OTHERS]))
+
+
+@pytest.mark.parametrize("request_of", [introduction_of, repair_request_of])
+def test_the_answers_to_one_member_are_rate_limited(
+    request_of: Callable[[Node], m.Received], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(membership, "ANSWER_BURST", 40_000.0)
     monkeypatch.setattr(membership, "ANSWER_RATE", 100.0)
     made = core()
-    ask = pack(Word.NEED, [node.key for node in OTHERS])
 
     def answer_bytes(sender: Node, now: float) -> int:
-        return sum(len(message.payload) for message in made.handle(received(sender, ask), now))
+        return sum(len(message.payload) for message in made.handle(request_of(sender), now))
 
-    total = sum(answer_bytes(TALKER, 1.0) for _ in range(100))
-    assert 0 < total <= 20_000
+    assert 0 < sum(answer_bytes(TALKER, 1.0) for _ in range(10)) <= 40_000
     assert answer_bytes(OTHERS[0], 1.0) > 0, "others are served as before"
     assert answer_bytes(TALKER, 500.0) > 0, "and later so is the member that asked too much"
+
+
+def test_an_eviction_goes_to_the_evicted_node_and_its_member_is_announced_as_gone() -> None:
+    made, evicted = core(), OTHERS[0]
+    eviction = MESH.evict(evicted)
+    out = made.handle(received(TALKER, pack(Word.DOCUMENTS, [eviction.raw])), 1.0)
+    (notice,) = [message for message in out if isinstance(message, m.SendGuest)]
+    assert notice.to == x25519_public(evicted.curve)
+    assert unpack(notice.payload) == (Word.DOCUMENTS, [MESH.admin.raw, eviction.raw])
+    (announced,) = settled(made, m.MembersChanged)
+    assert evicted.key not in announced.members
+    assert announced.gone == ((evicted.key, "evict"),)
 
 
 def learned(made: Membership, *documents: Document) -> list[m.Learned]:

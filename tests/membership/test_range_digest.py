@@ -48,6 +48,12 @@ def test_dropped_keys_leave_no_trace(content: dict[NodeKey, bytes], kept: int, a
     assert [made.of(digits) for digits in ("", "1", "11")] == [tree(left).of(digits) for digits in ("", "1", "11")]
 
 
+def test_a_range_that_shrinks_to_a_leaf_has_the_digest_of_a_leaf() -> None:
+    last, *others = (NodeKey(bytes([15 * number]) * 32) for number in range(LEAF + 1))
+    content = dict.fromkeys(others, b"8 bytes.")
+    assert tree({**content, last: b"8 bytes."}).change({last: None}).of() == by_definition(content)
+
+
 @QUICK
 @given(CONTENTS, st.text(alphabet="0123456789abcdef", max_size=MAX_DEPTH))
 def test_a_range_holds_the_keys_that_begin_with_its_digits(content: dict[NodeKey, bytes], digits: str) -> None:
