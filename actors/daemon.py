@@ -163,7 +163,7 @@ def remove_later() -> None:
 
 
 class _MainQueue:
-    """The signals, and at last the result of the daemon, for which the main thread waits.
+    """The queue on which the main thread waits. It gets the signals, and finally the result of the daemon.
 
     Python misses a signal that arrives just before a thread begins to wait for a queue, until something else happens.
     A byte in a pipe is never missed."""

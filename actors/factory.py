@@ -124,8 +124,10 @@ class ActorFactory:
         )
 
     def _membership(self, stored: StoredMesh) -> Membership:
-        runtime, keys, interval = self._runtime, self._keys, self.config.repair_interval
-        ledger, random = self.environment.ledger(stored.id), runtime.random(f"membership@{stored.id}")
+        runtime, keys = self._runtime, self._keys
+        ledger = self.environment.ledger(stored.id)
+        random = runtime.random(f"membership@{stored.id}")
+        interval = self.config.repair_interval
         return Membership(
             stored.id, self._own, keys.identity, keys.curve, ledger, random, runtime.wall, interval, stored.documents
         )
@@ -139,13 +141,15 @@ class ActorFactory:
 
     def _paths(self, mesh: str) -> PathsActor:
         runtime, identity, environment = self._runtime, self._keys.identity, self.environment
-        random, preshared = runtime.random(f"paths@{mesh}"), self.config.preshared_keys
+        random = runtime.random(f"paths@{mesh}")
+        preshared = self.config.preshared_keys
         core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
         return PathsActor(runtime, mesh, core)
 
     def _mesh(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
         runtime = self._runtime
-        verifier, random = self.environment.verifier(), runtime.random(f"mesh@{stored.id}")
+        verifier = self.environment.verifier()
+        random = runtime.random(f"mesh@{stored.id}")
         return Mesh(
             stored, origin, self._keys, self._mesh_settings(), verifier, random, runtime.entropy, runtime.wall, token
         )
@@ -165,7 +169,7 @@ class ActorFactory:
         return MeshSettings(config.name, role, gossip, config.keep_alive_wg, provisional)
 
     def _gossip_ports(self) -> tuple[int, ...]:
-        """The gossip port of this node, and the default port, which members have that did not choose one."""
+        """The gossip port of this node, and the default port, on which most other members listen."""
         return tuple(sorted({self._gossip.port, DEFAULT_GOSSIP_PORT} - {0}))
 
 

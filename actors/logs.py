@@ -21,10 +21,10 @@ _COLOURS = {"debug": 36, "info": 32, "warning": 33, "error": 31}
 """The colours for a terminal, by ECMA-48 section 8.3.117."""
 
 
-def configure_logs(level: str, form: str) -> None:
-    """`level` and `form` have the values of the configuration: debug, info, warning or error, and text or json."""
+def configure_logs(level: str, log_format: str) -> None:
+    """`level` and `log_format` are the values of `logLevel` and `logFormat`."""
     handler = Handler(sys.stderr)
-    handler.setFormatter(JsonLines() if form == "json" else TextLines(sys.stderr.isatty()))
+    handler.setFormatter(JsonLines() if log_format == "json" else TextLines(sys.stderr.isatty()))
     LOGGER.handlers[:] = [handler]
     LOGGER.setLevel(logging.getLevelNamesMapping()[level.upper()])
 

@@ -47,7 +47,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool)
         _fail(error.problem)
     problem = run(config, file.read_again, clean_up)
     if problem is not None and problem.code == REPLACED:
-        # Another machine has the keys of this one. With the next start it gets its own.
+        # Another machine has the same keys as this one. The next start makes new keys here.
         os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])
     if problem is not None:
         _fail(problem)

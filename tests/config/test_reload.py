@@ -19,6 +19,7 @@ from hypothesis import strategies as st
 
 from actors.address import ActorKind
 from actors.daemon import production
+from actors.factory import ActorFactory
 from actors.reloading import outdated_actors
 from actors.virtual import VirtualRuntime
 from smeg import messages as m
@@ -83,6 +84,16 @@ def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, rep
     host = VirtualRuntime(1).host("node")
     before, after = (production(config, host) for config in (running, parse(line, "node.yaml", running)))
     assert set(outdated_actors(before, after)) == replaced
+
+
+@pytest.mark.parametrize(
+    ("text", "role"),
+    [("", "auto"), ("metered: true", "metered"), ("role: client", "client"), ("advertiseRoutes: true", "peer")],
+)
+def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str) -> None:
+    host = VirtualRuntime(1).host("node")
+    factory = ActorFactory(host, production(parse(text, "node.yaml", BASE), host))
+    assert factory.self_configured("home").role == role
 
 
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:
