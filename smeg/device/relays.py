@@ -13,6 +13,9 @@ When a relay dies, nobody has to be asked:
    (`change_relays`).
 5. On the client, `RelayChoice` names the new relay in the next record. So the client stays there if the old relay
    returns, until that has been alive for a minute.
+
+A client also leaves a living relay whose tunnel is silent. If it sends nothing itself, it learns that from the other
+members (`smeg/paths/silent_clients.py`).
 """
 
 from __future__ import annotations

@@ -30,6 +30,7 @@ class TunnelsSeen:
     mesh: str
     version: int
     silent: Mapping[NodeKey, Silence]
+    """Members that do not answer without a relay."""
     direct_works: frozenset[NodeKey] = frozenset()
     """Members to which a direct path works that was agreed on. A handshake or an answered probe has shown it."""
     own_endpoints: tuple[Endpoint, ...] = ()
@@ -38,6 +39,8 @@ class TunnelsSeen:
     """Members whose packets go over the gossip connection, although their WireGuard answers over UDP again."""
     udp_blocked: bool = False
     """Whether no member answers over UDP. Then a tunnel that seems to work is only idle."""
+    silent_through_relay: frozenset[NodeKey] = frozenset()
+    """Members behind relays with which several handshakes in a row have failed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +179,7 @@ class PresharedApplied:
 
 @dataclass(frozen=True, slots=True)
 class RestartTunnel:
-    """The obstacle to handshakes with this WireGuard key is gone, so try one at once."""
+    """Start a new handshake with this WireGuard key at once: its tunnel may be broken, or has just been repaired."""
 
     mesh: str
     wireguard: bytes

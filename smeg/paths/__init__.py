@@ -11,6 +11,7 @@ messages, which their relays pass on. In reading order:
 | a direct path instead of a relay | `direct_paths.py` |
 | a third peer as relay between two peers | `detours.py` |
 | TCP where UDP is blocked | `tcp_fallback.py` |
+| a client that does not notice a broken tunnel with its relay | `silent_clients.py` |
 | pauses after failed attempts | `member_backoffs.py` |
 | preshared keys: protocol, state and messages | `preshared_keys.py`, `preshared_pairs.py`, `key_messages.py` |
 | preshared keys: the cryptography, and which tunnels get one | `key_agreement.py`, `ml_kem.py`, `tunnels_in_use.py` |

@@ -35,6 +35,7 @@ class PathContext:
         self._down: frozenset[NodeKey] = frozenset()
         """Members whose daemon is down while their host is up."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
+        self.silent_through_relay: frozenset[NodeKey] = frozenset()
         self.direct_works: frozenset[NodeKey] = frozenset()
         """Members to which a direct path works that was agreed on."""
         self.stats: Mapping[bytes, PeerStats] = {}
@@ -66,6 +67,7 @@ class PathContext:
                 self._down = message.down
             case m.TunnelsSeen():
                 self.silent = message.silent
+                self.silent_through_relay = message.silent_through_relay
                 self.direct_works = message.direct_works
                 self.udp_restored = message.udp_restored
                 self.own_endpoints = message.own_endpoints or self.own_endpoints

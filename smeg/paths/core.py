@@ -3,6 +3,7 @@
 - If the tunnel between two peers does not answer, a third peer relays (`detours.py`).
 - A client seeks direct paths to the members that it exchanges packets with (`direct_paths.py`).
 - If UDP does not get through, the gossip connection carries a tunnel (`tcp_fallback.py`).
+- A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
 
 The Device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are derived
@@ -29,6 +30,7 @@ from smeg.paths.ml_kem import MlKem, answer
 from smeg.paths.older.unfit_relays import UnfitRelays
 from smeg.paths.path_messages import Kind, PathMessage, forward, read
 from smeg.paths.preshared_keys import KeyNegotiator
+from smeg.paths.silent_clients import SilentClients
 from smeg.paths.tcp_fallback import TcpFallback
 from smeg.schedule import Schedule, Scheduled
 
@@ -61,6 +63,7 @@ class Paths(Scheduled):
         self._detours = Detours(self._context, random)
         self._direct = DirectPaths(self._context)
         self._unfit = UnfitRelays(self._context, self._detours)
+        self._silent_clients = SilentClients(self._context)
         self._evictions = EvictionChecks(self._context)
         self._tcp = TcpFallback(self._context, random)
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
@@ -144,6 +147,7 @@ class Paths(Scheduled):
         hops = {**self._context.detours, **self._direct.hops()}
         self._context.agreed = hops.keys()
         out += self._tcp.act(schedule)
+        out += self._silent_clients.notify()
         if schedule.is_due(self._relays_until):
             self._relays_until = None
         report = m.PathsChanged(
@@ -211,6 +215,8 @@ class Paths(Scheduled):
             case Kind.AVOID:
                 self._unfit.handle_request(message, now)
                 return []
+            case Kind.SILENT:
+                return self._silent_clients.handle_request(message, now)
             case Kind.TCP:
                 return self._tcp.handle_request(message, sender)
             case Kind.RELAY | Kind.DIRECT if between_peers and not self._direct.has_path(author):

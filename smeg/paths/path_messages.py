@@ -39,6 +39,9 @@ class Kind(bytes, Enum):
     TCP = b"t"
     """Asks the addressee to take the author's packets from the gossip connection, and to answer over it, because UDP
     does not get through."""
+    SILENT = b"s"
+    """Asks a client to test the tunnel with its relay, because the author's packets get no answer. Nothing is sent
+    back."""
     EVICTED = b"e"
     """Asks for an answer once the addressee has no tunnel to an evicted node any more. The number of the message is the
     first 8 bytes of that node's WireGuard key."""

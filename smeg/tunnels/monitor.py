@@ -40,6 +40,8 @@ FAST_POLL = 0.4
 """Seconds between two polls while a tunnel is being set up."""
 IDLE_FACTOR = 3
 """Polls are rarer by this factor while no packet passes."""
+RETRIES_BEFORE_REPORT = 3
+"""Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""
 MAX_DETAILED = 16
 """If more members than this are silent, not every endpoint that is tried is reported."""
 
@@ -347,11 +349,17 @@ class TunnelMonitor:
             direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
             udp_restored=self._udp_restored,
             udp_blocked=self._udp.udp_blocked,
+            silent_through_relay=self._silent_through_relay(),
         )
         if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):
             return []
         self._report = replace(report, version=last.version + 1, own_endpoints=self._own_endpoints() if silent else ())
         return [self._report]
+
+    def _silent_through_relay(self) -> frozenset[NodeKey]:
+        failing = {key for key, trial in self._trials.pending.items() if trial.retries >= RETRIES_BEFORE_REPORT}
+        relayed = self._planner.wireguard_keys(self._planner.relayed) if failing else {}
+        return frozenset(key for key, wireguard in relayed.items() if wireguard in failing)
 
     def _report_traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""

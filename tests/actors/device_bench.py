@@ -42,8 +42,8 @@ NAMED = Endpoint("other.example", 51820)
 FEW, MANY = 50, 6000
 CONFIGURED = m.DeviceConfigured(HOME.id, 1420, 25, Mode.MESH, False, False, Hooks())
 PLAIN = DeviceSettings((51820,), CONFIGURED, 0.0)
-NEW = 60.0
-"""seconds until all peers have been nudged."""
+SETTLED = 60.0
+"""seconds until all peers have been sent a keepalive."""
 
 
 def beyond(mode: Mode) -> DeviceSettings:
@@ -52,11 +52,11 @@ def beyond(mode: Mode) -> DeviceSettings:
 
 
 @cache
-def members(count: int, place: Endpoint = HERE) -> Members:
+def members(count: int, endpoint: Endpoint = HERE) -> Members:
     """This node and other members, `count` in total, all with the same endpoint."""
     ledger = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (place,))).raw])
+        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (endpoint,))).raw])
     table = dict(ledger.members.items())
     pattern = table[OTHER.key]
     for number in range(count - len(table)):
@@ -73,7 +73,7 @@ class Device(DryRunBackend):
     def __init__(self, runtime: VirtualRuntime) -> None:
         super().__init__()
         self.planned: list[float] = []
-        self.looked: list[float] = []
+        self.reads: list[float] = []
         self.set: list[WgPeer] = []
         self.broken = False
         self.forwards = Forwarding(host=False, interface=False)
@@ -81,7 +81,7 @@ class Device(DryRunBackend):
         self._runtime = runtime
 
     def read(self) -> DeviceState:
-        self.looked.append(self._runtime.time)
+        self.reads.append(self._runtime.time)
         if self.broken:
             raise LocalError("device-failed", "it cannot be read")
         return super().read()
@@ -100,10 +100,10 @@ class Device(DryRunBackend):
 
 
 class Names(LiteralUnderlay):
-    """An underlay that records which endpoints were asked for. `leads` has the present address of each endpoint."""
+    """An underlay that records which endpoints were resolved. `resolves_to` has the address of each."""
 
     def __init__(self) -> None:
-        self.leads: dict[Endpoint, Endpoint] = {HERE: HERE, THERE: THERE}
+        self.resolves_to: dict[Endpoint, Endpoint] = {HERE: HERE, THERE: THERE}
         self.asked: list[Endpoint] = []
         self.echoed: list[IPv6Address] = []
 
@@ -112,34 +112,34 @@ class Names(LiteralUnderlay):
 
     def candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         self.asked += endpoints
-        return tuple(self.leads[endpoint] for endpoint in endpoints if endpoint in self.leads)
+        return tuple(self.resolves_to[endpoint] for endpoint in endpoints if endpoint in self.resolves_to)
 
 
-class Hearer(Actor):
+class Recipient(Actor):
     """Receives everything that the Device actor sends, in place of the real recipients."""
 
     role = ActorKind.CONTROL
 
     def __init__(self, runtime: Runtime) -> None:
         super().__init__(runtime)
-        self.heard: list[Message] = []
+        self.received: list[Message] = []
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        self.heard.append(message)
+        self.received.append(message)
         return []
 
 
 class Bench:
     """A Device actor and one recipient of its messages. Its members are on the interface already, and have been
-    nudged."""
+    sent a keepalive."""
 
     def __init__(
         self,
         count: int,
-        place: Endpoint = HERE,
+        endpoint: Endpoint = HERE,
         client: bool = False,
         settings: DeviceSettings = PLAIN,
-        runs: float = NEW,
+        runs: float = SETTLED,
     ) -> None:
         self.client = client
         self.runtime = VirtualRuntime(1)
@@ -147,14 +147,14 @@ class Bench:
         self.device, self.names = Device(self.runtime), Names()
         self.count = count
         host = self.runtime.host("here")
-        hearer = Hearer(host)
-        self.heard = hearer.heard
+        recipient = Recipient(host)
+        self.received = recipient.received
         spec = InterfaceSpec("smeg-home", OWN.wireguard, 51820, 1420)
         actor = DeviceActor(host, HOME.id, OWN.key, spec, settings, self._open, self.names)
         self._address = actor.address
-        for each in (hearer, actor):
-            host.start(each).tell(Directory(1, {(ActorKind.CONTROL, ""): hearer.address}))
-        self.say(place)
+        for each in (recipient, actor):
+            host.start(each).tell(Directory(1, {(ActorKind.CONTROL, ""): recipient.address}))
+        self.move_members(endpoint)
         self.runtime.run(runs)
         self.warned = warnings(self)
         self.forget()
@@ -165,12 +165,12 @@ class Bench:
 
     def forget(self) -> None:
         """Clear everything that was counted."""
-        for counted in (self.device.planned, self.device.set, self.device.looked, self.names.asked, self.heard):
+        for counted in (self.device.planned, self.device.set, self.device.reads, self.names.asked, self.received):
             counted.clear()
 
-    def say(self, place: Endpoint) -> None:
+    def move_members(self, endpoint: Endpoint) -> None:
         """Tell the actor that all members are at another endpoint."""
-        found = members(self.count, place)
+        found = members(self.count, endpoint)
         if self.client:
             own = found[OWN.key]
             grant = replace(own.certified.grant, role=NodeRole.CLIENT)
@@ -183,14 +183,14 @@ class Bench:
     def run(self, seconds: float) -> None:
         self.runtime.run(self.runtime.time + seconds)
 
-    def places(self) -> set[Endpoint | None]:
+    def endpoints(self) -> set[Endpoint | None]:
         return {peer.endpoint for peer in self.device.read().peers.values()}
 
     @property
     def failures(self) -> list[str]:
-        return [message.problem.code for message in self.heard if isinstance(message, m.DeviceFailed)]
+        return [message.problem.code for message in self.received if isinstance(message, m.DeviceFailed)]
 
 
 def warnings(bench: Bench) -> list[list[str]]:
-    found = [message for message in bench.heard if isinstance(message, m.DeviceWarned)]
+    found = [message for message in bench.received if isinstance(message, m.DeviceWarned)]
     return [[problem.code for problem in message.problems] for message in found]

@@ -1,8 +1,8 @@
 """The Device actor of one interface in virtual time: how often it plans, when it reads the interface, and how it reacts
 to what it finds.
 
-Plans are counted by the calls of `apply`: every plan ends there, also one that changes nothing. New peers are nudged
-through `apply`, too. So tests that count plans only change peers that are on the interface already.
+Plans are counted by the calls of `apply`: every plan ends there, also one that changes nothing. New peers get a
+keepalive through `apply`, too. So tests that count plans only change peers that are on the interface already.
 """
 
 from __future__ import annotations
@@ -32,57 +32,68 @@ from smeg.model.device import (
 from smeg.model.forwarding import Forwarding, Mode, Setting
 from smeg.model.members import Members
 from smeg.tunnels.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
-from tests.actors.device_bench import FEW, HERE, HOME, MANY, NAMED, NEW, OTHER, THERE, Bench, beyond, members, warnings
+from tests.actors.device_bench import (
+    FEW,
+    HERE,
+    HOME,
+    MANY,
+    NAMED,
+    OTHER,
+    SETTLED,
+    THERE,
+    Bench,
+    beyond,
+    members,
+    warnings,
+)
 from tests.builders import older
 
 # The pause between two plans.
 
 
-@pytest.mark.parametrize(("count", "rest"), [(FEW, FEW * PAUSE_PER_MEMBER), (MANY, LONGEST_PAUSE)])
-def test_between_two_plans_it_rests_longer_for_more_members_and_then_plans_the_last_that_it_heard(
-    count: int, rest: float
-) -> None:
+@pytest.mark.parametrize(("count", "pause"), [(FEW, FEW * PAUSE_PER_MEMBER), (MANY, LONGEST_PAUSE)])
+def test_the_pause_between_plans_grows_with_the_members_and_the_last_change_counts(count: int, pause: float) -> None:
     bench = Bench(count)
     for number in range(1, 101):
-        place = HERE if number % 2 else THERE
-        bench.runtime.call(bench.runtime.time + number * rest / 20, bench.say, place)
-    bench.run(6 * rest)
+        endpoint = HERE if number % 2 else THERE
+        bench.runtime.call(bench.runtime.time + number * pause / 20, bench.move_members, endpoint)
+    bench.run(6 * pause)
     planned = bench.device.planned
     waits = [after - before for before, after in pairwise(planned)]
-    assert rest - 1e-6 <= min(waits) <= max(waits) <= 1.1 * rest
-    assert len(planned) <= 7, "a hundred changes in five rests"
-    assert bench.places() == {THERE}
+    assert pause - 1e-6 <= min(waits) <= max(waits) <= 1.1 * pause
+    assert len(planned) <= 7, "a hundred changes in five pauses"
+    assert bench.endpoints() == {THERE}
 
 
-def test_the_first_change_after_a_rest_is_planned_at_once() -> None:
+def test_the_first_change_after_a_pause_is_planned_at_once() -> None:
     bench = Bench(FEW)
     bench.run(1.0)
-    bench.say(THERE)
+    bench.move_members(THERE)
     bench.run(0.0)
-    assert bench.places() == {THERE}
+    assert bench.endpoints() == {THERE}
 
 
-def test_routes_are_planned_at_once_also_while_it_rests() -> None:
+def test_routes_are_planned_at_once_even_during_a_pause() -> None:
     bench = Bench(FEW)
     bench.run(1.0)
-    bench.say(HERE)
+    bench.move_members(HERE)
     bench.run(0.0)
     before = len(bench.device.planned)
-    bench.say(THERE)
+    bench.move_members(THERE)
     bench.run(0.0)
-    assert len(bench.device.planned) == before, "it rests"
+    assert len(bench.device.planned) == before, "it pauses"
     bench.on_message(m.RoutesChanged(HOME.id, 2, (), ()))
     bench.run(0.0)
     assert len(bench.device.planned) == before + 1
 
 
-def test_while_nothing_happens_it_only_looks_twice_a_minute() -> None:
+def test_while_nothing_happens_the_interface_is_read_twice_a_minute() -> None:
     bench = Bench(FEW)
     before = bench.runtime.delivered
     bench.run(600.0)
-    assert len(bench.device.looked) == 600 / CHECK_INTERVAL
+    assert len(bench.device.reads) == 600 / CHECK_INTERVAL
     assert bench.device.planned == []
-    assert bench.heard == []
+    assert bench.received == []
     assert bench.runtime.delivered - before == 600 / CHECK_INTERVAL, "it wakes for nothing else"
 
 
@@ -142,7 +153,7 @@ def test_changes_by_other_programs_are_undone_at_the_next_check() -> None:
     DryRunBackend.apply(bench.device, (RemovePeer(robbed),))
     bench.run(CHECK_INTERVAL)
     assert bench.device.read() == before
-    bench.run(NEW)
+    bench.run(SETTLED)
     bench.forget()
     bench.run(10 * CHECK_INTERVAL)
     assert bench.device.planned == [], "and that is all"
@@ -154,10 +165,10 @@ def test_an_endpoint_that_a_peer_roamed_to_is_left_to_wireguard() -> None:
     DryRunBackend.apply(bench.device, (SetPeer(replace(peer, endpoint=THERE)),))
     bench.run(CHECK_INTERVAL)
     assert bench.device.read().peers[peer.public_key].endpoint == THERE
-    assert not any(isinstance(message, m.DeviceApplied) for message in bench.heard)
+    assert not any(isinstance(message, m.DeviceApplied) for message in bench.received)
 
 
-def test_a_client_that_is_connected_with_again_sends_something_over_every_open_tunnel_and_moves_no_endpoint() -> None:
+def test_a_client_whose_link_is_restored_sends_a_keepalive_over_every_open_tunnel_and_moves_no_endpoint() -> None:
     bench = Bench(4, client=True)
     tunnels = bench.device.read().peers
     through_nat = {key for key, peer in tunnels.items() if peer.keepalive}
@@ -185,24 +196,24 @@ def test_a_client_pings_a_member_that_is_back_to_test_their_session() -> None:
     assert bench.names.echoed == [members(4)[OTHER.key].address]
 
 
-def test_a_peer_that_is_connected_with_again_sends_nothing_for_that() -> None:
+def test_a_peer_whose_link_is_restored_sends_nothing() -> None:
     bench = Bench(4)
     bench.on_message(m.LinkRestored(HOME.id, OTHER.key))
     bench.run(1.0)
     assert bench.device.set == []
 
 
-def test_a_name_is_looked_up_again_at_every_look() -> None:
+def test_a_name_is_looked_up_again_at_every_check() -> None:
     bench = Bench(2, NAMED)
-    assert bench.places() == {None}
+    assert bench.endpoints() == {None}
     bench.run(2 * CHECK_INTERVAL)
     assert len(bench.names.asked) == 2
-    bench.names.leads[NAMED] = HERE
+    bench.names.resolves_to[NAMED] = HERE
     bench.run(CHECK_INTERVAL)
-    assert bench.places() == {HERE}
-    bench.names.leads[NAMED] = THERE
+    assert bench.endpoints() == {HERE}
+    bench.names.resolves_to[NAMED] = THERE
     bench.run(CHECK_INTERVAL)
-    assert bench.places() == {THERE}
+    assert bench.endpoints() == {THERE}
 
 
 def test_an_unreadable_interface_is_reported_and_retried() -> None:
@@ -211,16 +222,16 @@ def test_an_unreadable_interface_is_reported_and_retried() -> None:
     bench.run(CHECK_INTERVAL + 2 * RETRY_AFTER)
     assert bench.failures == ["device-failed"] * 3
     bench.device.broken = False
-    bench.say(THERE)
+    bench.move_members(THERE)
     bench.run(RETRY_AFTER)
-    assert bench.places() == {THERE}
+    assert bench.endpoints() == {THERE}
 
 
 # The state that an earlier daemon left.
 
 
 BEYOND = IPv6Network("2001:db8:9::/48")
-WAY = (Route(BEYOND, OTHER.key),)
+ROUTES = (Route(BEYOND, OTHER.key),)
 
 
 class Restarted(Bench):
@@ -233,7 +244,7 @@ class Restarted(Bench):
         return opened
 
 
-def begun_again() -> Restarted:
+def restarted() -> Restarted:
     """A restarted daemon that knows its members, and nothing else yet."""
     return Restarted(2, runs=KEEP_ADOPTED / 2)
 
@@ -244,10 +255,10 @@ def leads_beyond(bench: Bench) -> bool:
 
 
 def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_known() -> None:
-    bench = begun_again()
+    bench = restarted()
     assert bench.device.planned == []
     assert leads_beyond(bench)
-    bench.on_message(m.RoutesChanged(HOME.id, 1, WAY))
+    bench.on_message(m.RoutesChanged(HOME.id, 1, ROUTES))
     bench.run(1.0)
     assert bench.device.planned == [], "the tunnels of devices would go"
     bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
@@ -258,7 +269,7 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
 
 
 def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_known() -> None:
-    bench = begun_again()
+    bench = restarted()
     bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
     bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
     bench.run(0.0)
@@ -267,7 +278,7 @@ def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_kno
 
 
 def test_an_adopted_interface_is_planned_after_a_timeout() -> None:
-    bench = begun_again()
+    bench = restarted()
     bench.run(KEEP_ADOPTED)
     assert bench.device.read().unmarked_routes == ()
 
@@ -286,5 +297,5 @@ def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench = LeftAsItShouldBe(2, runs=0.0)
     bench.on_message(m.StaticClientsServed(HOME.id, 1, ()))
     bench.on_message(m.RoutesChanged(HOME.id, 1, ()))
-    bench.run(NEW)
-    assert [found.plan for found in bench.heard if isinstance(found, m.DeviceApplied)] == [bench.device.read()]
+    bench.run(SETTLED)
+    assert [found.plan for found in bench.received if isinstance(found, m.DeviceApplied)] == [bench.device.read()]

@@ -22,7 +22,7 @@ class Fabric:
         self._members = members
         self.devices = devices
         keys = {member.certified.wireguard: key for key, member in members.items()}
-        self._places = {place: key for key, member in members.items() for place in member.record.wireguard}
+        self._holders = {place: key for key, member in members.items() for place in member.record.wireguard}
         self._owners = {
             key: {prefix: keys[peer.public_key] for peer in device.peers.values() for prefix in peer.allowed_ips}
             for key, device in devices.items()
@@ -69,7 +69,7 @@ class Fabric:
             if tunnel is None or back is None or (tunnel.endpoint is None and not back.keepalive):
                 break
             # A receiver with a keepalive shows where it is.
-            at = to if back.keepalive else self._places.get(tunnel.endpoint, to)
+            at = to if back.keepalive else self._holders.get(tunnel.endpoint, to)
             if at not in self.devices:
                 break
             found.append(at)

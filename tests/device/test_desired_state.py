@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import cache
 from ipaddress import IPv6Interface, IPv6Network
@@ -17,13 +16,14 @@ from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import FormerKey, Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, x25519_public
-from smeg.documents.records import Member, OwnRecord, Route
+from smeg.documents.records import OwnRecord, Route
 from smeg.local.record import OwnRecordWriter
 from smeg.model.device import DeviceState
 from smeg.model.load_sharing import WHOLE, prefixes
 from smeg.model.members import Members
 from smeg.model.rings import Rings
 from tests.builders import DAY, QUICK, WALL, MadeMesh, Node, NodeLedger, grant, older, secret
+from tests.device.test_relays import first_endpoint, no_endpoints
 
 MESH = MadeMesh("wanted")
 OVERLAY = overlay_prefix(MESH.id)
@@ -40,6 +40,7 @@ def nodes() -> list[Node]:
     return sorted([founder, *peers, *joined], key=lambda node: node.key)
 
 
+@cache
 def members() -> Members:
     ledger = NodeLedger(MESH.id)
     for node in nodes():
@@ -62,19 +63,11 @@ def routed(known: Members, behind: Behind, pruned: frozenset[NodeKey]) -> tuple[
     return tuple(found[prefix] for prefix in sorted(found))
 
 
-def nowhere(members: Sequence[Member]) -> list[None]:
-    return [None for _ in members]
-
-
-def first_place(members: Sequence[Member]) -> list[Endpoint | None]:
-    return [next(iter(member.record.wireguard), None) for member in members]
-
-
 def device(
     own: Node, known: Members, pruned: frozenset[NodeKey] = frozenset(), behind: Behind | None = None
 ) -> DeviceState:
     view = View(MESH.id, own.key, known, pruned, routed(known, behind or {}, pruned), 51820, 1420, 25)
-    made = desired_state(view, nowhere)
+    made = desired_state(view, no_endpoints)
     assert made is not None
     return made
 
@@ -121,21 +114,21 @@ def test_a_tunnel_has_the_endpoint_of_its_member_and_a_keepalive_or_the_endpoint
     own: int, dead: frozenset[int]
 ) -> None:
     known, me, pruned = members(), nodes()[own].key, frozenset(nodes()[index].key for index in dead - {own})
-    places = {key: Endpoint("192.0.2.1", number) for number, key in enumerate(known, 1)}
+    endpoints = {key: Endpoint("192.0.2.1", number) for number, key in enumerate(known, 1)}
     known = known.change(
-        {key: replace(each, record=replace(each.record, wireguard=(places[key],))) for key, each in known.items()}
+        {key: replace(each, record=replace(each.record, wireguard=(endpoints[key],))) for key, each in known.items()}
     )
-    state = desired_state(View(MESH.id, me, known, pruned, (), 51820, 1420, 25), first_place)
+    state = desired_state(View(MESH.id, me, known, pruned, (), 51820, 1420, 25), first_endpoint)
     assert state is not None
     for key in known.keys() - pruned - {me}:
-        carriers = {at: relays_of(known[at], known, pruned) for at in (me, key) if known[at].role is Role.CLIENT}
-        if None in carriers.values():
+        relays = {at: relays_of(known[at], known, pruned) for at in (me, key) if known[at].role is Role.CLIENT}
+        if None in relays.values():
             continue
         peer = state.peers[known[key].certified.wireguard]
-        direct = all({me, key} - {at} <= found.all() for at, found in carriers.items())
-        relay = next((found.relay for found in carriers.values()), key)
-        assert peer.endpoint == places[key if direct else relay]
-        assert peer.keepalive == (25 if direct and me in carriers else 0)
+        direct = all({me, key} - {at} <= found.all() for at, found in relays.items())
+        relay = next((found.relay for found in relays.values()), key)
+        assert peer.endpoint == endpoints[key if direct else relay]
+        assert peer.keepalive == (25 if direct and me in relays else 0)
 
 
 @QUICK
@@ -146,18 +139,18 @@ def test_each_prefix_belongs_to_one_peer_and_follows_its_members_address(
     known, pruned = older(members(), members()), frozenset(nodes()[index].key for index in dead - {own})
     me = known[nodes()[own].key]
     state = device(nodes()[own], known, pruned, behind)
-    given_ = allowed(state)
-    ways = older_hops(me, known, pruned, {})
-    assert set(state.peers) == {known[key].certified.wireguard for key in ways.neighbours}
-    for key, through in ways.to.items():
-        assert given_[IPv6Network(known[key].address)] == known[through].certified.wireguard
-    assert IPv6Network(me.address) not in given_
+    owners = allowed(state)
+    hops = older_hops(me, known, pruned, {})
+    assert set(state.peers) == {known[key].certified.wireguard for key in hops.neighbours}
+    for key, through in hops.to.items():
+        assert owners[IPv6Network(known[key].address)] == known[through].certified.wireguard
+    assert IPv6Network(me.address) not in owners
     assert state.addresses == (IPv6Interface((me.address, 128)),)
     for route in routed(known, behind, pruned):
-        hop = ways.via(route.via) if route.via != me.key else None
-        assert given_.get(route.prefix) == (known[hop].certified.wireguard if hop is not None else None)
+        hop = hops.via(route.via) if route.via != me.key else None
+        assert owners.get(route.prefix) == (known[hop].certified.wireguard if hop is not None else None)
         assert (route.prefix in state.unmarked_routes) == (hop is not None)
-    assert {prefix for prefix in given_ if not prefix.subnet_of(OVERLAY)} <= {*PREFIXES}
+    assert {prefix for prefix in owners if not prefix.subnet_of(OVERLAY)} <= {*PREFIXES}
 
 
 def rekeyed(known: Members, indexes: frozenset[int]) -> Members:
@@ -178,13 +171,13 @@ def test_a_former_address_is_reached_with_its_own_key_or_as_the_present_one(
     known, pruned = rekeyed(members(), moved), frozenset(nodes()[index].key for index in dead - {own})
     me = known[nodes()[own].key]
     view = View(MESH.id, me.key, known, pruned, (), 51820, 1420, 25)
-    before, state = desired_state(view, nowhere), desired_state(replace(view, rekeyed=known.rekeyed), nowhere)
+    before, state = desired_state(view, no_endpoints), desired_state(replace(view, rekeyed=known.rekeyed), no_endpoints)
     assert before is not None
     assert state is not None
     assert known.rekeyed == {nodes()[index].key for index in moved}
-    present, given_ = allowed(before), allowed(state)
-    assert {prefix: given_[prefix] for prefix in present} == present
-    more = dict(given_.items() - present.items())
+    present, owners = allowed(before), allowed(state)
+    assert {prefix: owners[prefix] for prefix in present} == present
+    more = dict(owners.items() - present.items())
     for key in known.rekeyed - {me.key}:
         member = known[key]
         assert member.certified.former is not None
@@ -210,7 +203,7 @@ def test_a_peer_that_decrypts_has_tunnels_with_all_peers_and_with_those_clients_
 
 @QUICK
 @given(st.frozensets(INDEXES, max_size=8))
-def test_a_client_sends_all_of_the_overlay_through_a_carrier_that_decrypts_and_keeps_a_second_tunnel_open(
+def test_a_client_sends_all_of_the_overlay_through_a_relay_that_decrypts_and_keeps_a_second_tunnel_open(
     dead: frozenset[int],
 ) -> None:
     known = older(members(), members())
@@ -220,8 +213,8 @@ def test_a_client_sends_all_of_the_overlay_through_a_carrier_that_decrypts_and_k
     live = tuple(key for key in known.rings.peers if key not in pruned)
     chosen = Rings.of(live).favourites(me.key)
     assert set(state.peers) == {known[key].certified.wireguard for key in chosen}
-    given_ = allowed(state)
-    assert [(OVERLAY, known[key].certified.wireguard) for key in chosen[:1]] == list(given_.items())
+    owners = allowed(state)
+    assert [(OVERLAY, known[key].certified.wireguard) for key in chosen[:1]] == list(owners.items())
     assert all(peer.keepalive == 25 for peer in state.peers.values())
 
 
@@ -257,14 +250,14 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
         for found in (forwarded, sent)
     )
     view = View(MESH.id, own.key, known, pruned, routes, 51820, 1420, 25, own_routes)
-    state = desired_state(view, nowhere)
+    state = desired_state(view, no_endpoints)
     assert state is not None
-    given_ = allowed(state)
-    ways = view.hops
+    owners = allowed(state)
+    hops = view.hops
 
     def leading(routes: tuple[Route, ...]) -> dict[IPv6Network, bytes]:
         taken = (route for route in routes if route.via not in (own.key, *pruned))
-        found = ((route.prefix, ways.via(route.via)) for route in taken)
+        found = ((route.prefix, hops.via(route.via)) for route in taken)
         return {prefix: known[hop].certified.wireguard for prefix, hop in found if hop is not None}
 
     to_meshes = {prefix for prefix in leading(routes) if prefix in PARTS}
@@ -272,15 +265,15 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
     assert set(state.unmarked_routes) == leading(routes).keys() - to_meshes
     assert set(state.own_routes) == joined(set(leading(own_routes)))
     for prefix, key in (leading(own_routes) | leading(routes)).items():
-        assert given_[prefix] == key, "of two who should get it the one for what is forwarded"
+        assert owners[prefix] == key, "the route for forwarded packets wins"
 
 
-def test_a_route_within_the_mesh_itself_is_nobodys() -> None:
+def test_a_route_inside_the_mesh_itself_is_ignored() -> None:
     known = members()
     me, low, high = [key for key, member in known.items() if member.role is Role.PEER][:3]
     stolen = Route(IPv6Network(known[low].address), high)
     view = View(MESH.id, me, known, frozenset(), (stolen,), 51820, 1420, 25, (Route(OVERLAY, high),))
-    state = desired_state(view, nowhere)
+    state = desired_state(view, no_endpoints)
     assert state is not None
     assert allowed(state)[stolen.prefix] == known[low].certified.wireguard
     assert state.own_routes == ()
@@ -291,15 +284,17 @@ def test_a_prefix_that_holds_the_address_of_a_member_is_kept_from_the_packets_th
     me, other, third = [key for key, member in known.items() if member.role is Role.PEER][:3]
     route = Route(OVERLAYS[0], other, True)
 
-    def made(place: str) -> DeviceState:
-        known[third] = replace(known[third], record=replace(known[third].record, wireguard=(Endpoint(place, 1),)))
-        state = desired_state(View(MESH.id, me, Members.of(known), frozenset(), (route,), 51820, 1420, 25), nowhere)
+    def made(endpoint: str) -> DeviceState:
+        known[third] = replace(known[third], record=replace(known[third].record, wireguard=(Endpoint(endpoint, 1),)))
+        state = desired_state(
+            View(MESH.id, me, Members.of(known), frozenset(), (route,), 51820, 1420, 25), no_endpoints
+        )
         assert state is not None
         return state
 
     assert route.prefix in made("fd00:1::9").routes
-    for place in ("fd00::9", "fd00:0:0::ffff:ffff:ffff:ffff"):
-        inside = made(place)
+    for endpoint in ("fd00::9", "fd00:0:0::ffff:ffff:ffff:ffff"):
+        inside = made(endpoint)
         assert inside.unmarked_routes == (route.prefix,)
         assert inside.routes == (OVERLAY,)
     assert route.prefix in made("192.0.2.1").routes
@@ -309,7 +304,7 @@ def test_a_prefix_that_holds_the_address_of_a_member_is_kept_from_the_packets_th
 def test_a_node_that_is_no_member_has_no_desired_state() -> None:
     stranger = MESH.founder("stranger")
     view = View(MESH.id, stranger.key, members(), frozenset(), (), 1, 1420, 0)
-    assert desired_state(view, nowhere) is None
+    assert desired_state(view, no_endpoints) is None
 
 
 def test_of_two_members_at_one_address_the_lower_key_keeps_it() -> None:
@@ -317,8 +312,8 @@ def test_of_two_members_at_one_address_the_lower_key_keeps_it() -> None:
     me, low, high = [key for key, member in known.items() if member.role is Role.PEER][:3]
     known[high] = replace(known[high], address=known[low].address)
     own = next(node for node in nodes() if node.key == me)
-    given_ = allowed(device(own, Members.of(known)))
-    assert given_[IPv6Network(known[low].address)] == known[low].certified.wireguard
+    owners = allowed(device(own, Members.of(known)))
+    assert owners[IPv6Network(known[low].address)] == known[low].certified.wireguard
     assert device(own, Members.of(known)).peers[known[high].certified.wireguard].allowed_ips == ()
 
 

@@ -12,7 +12,7 @@ from smeg.device.desired_state import View, desired_state
 from smeg.device.inherited_paths import inherited_paths
 from smeg.documents.keys import NodeKey
 from tests.builders import QUICK
-from tests.device.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_place, peers
+from tests.device.test_relays import ANY_AGE, MESH, NOBODY, clients, everybody, first_endpoint, peers
 
 
 def view_of(own: NodeKey) -> View:
@@ -39,14 +39,14 @@ def agreements(draw: st.DrawFn) -> tuple[View, dict[NodeKey, NodeKey]]:
 def test_the_interface_shows_what_was_agreed_on_and_nothing_else(drawn: tuple[View, dict[NodeKey, NodeKey]]) -> None:
     view, agreed = drawn
     dialled = {key: () for key, hop in agreed.items() if key == hop}
-    left = desired_state(replace(view, detours=agreed, dialled=dialled), first_place)
+    left = desired_state(replace(view, detours=agreed, dialled=dialled), first_endpoint)
     assert left is not None
     assert inherited_paths(view, left.peers.values()) == agreed
 
 
 def test_a_dead_or_moved_member_is_not_taken_for_an_agreed_path() -> None:
     for own in peers():
-        before = desired_state(view_of(own), first_place)
+        before = desired_state(view_of(own), first_endpoint)
         assert before is not None
         for dead in peers():
             view = replace(view_of(own), pruned=frozenset({dead}) - {own})

@@ -22,8 +22,8 @@ from tests.builders import QUICK, MadeMesh, NodeLedger
 HOME = MadeMesh("home")
 HERE, THERE, NAMED = Endpoint("192.0.2.1", 1), Endpoint("2001:db8::1", 1), Endpoint("gate.example", 1)
 INSIDE = Endpoint(str(overlay_prefix(HOME.id)[5]), 1)
-PLACES = tuple(Endpoint(f"192.0.2.{number}", 51820) for number in range(1, 9))
-SOME = st.lists(st.sampled_from(PLACES))
+ENDPOINTS = tuple(Endpoint(f"192.0.2.{number}", 51820) for number in range(1, 9))
+SOME = st.lists(st.sampled_from(ENDPOINTS))
 KEEPALIVE = 25
 
 
@@ -53,12 +53,12 @@ def somebody() -> Member:
 class Reached:
     """The endpoints of one member."""
 
-    def __init__(self, underlay: Underlay, *places: Endpoint, worked: tuple[Endpoint, ...] = ()) -> None:
+    def __init__(self, underlay: Underlay, *endpoints: Endpoint, worked: tuple[Endpoint, ...] = ()) -> None:
         self.endpoints = MemberEndpoints(HOME.id, underlay, worked)
-        self.publish(*places)
+        self.publish(*endpoints)
 
-    def publish(self, *places: Endpoint) -> None:
-        self.member = replace(somebody(), record=replace(somebody().record, wireguard=places))
+    def publish(self, *endpoints: Endpoint) -> None:
+        self.member = replace(somebody(), record=replace(somebody().record, wireguard=endpoints))
         members = Members.of({self.member.key: self.member})
         self.view = View(HOME.id, self.member.key, members, frozenset(), (), 51820, 1420, KEEPALIVE)
 
@@ -153,19 +153,19 @@ def test_an_endpoint_inside_the_mesh_is_never_used_and_its_owner_is_reported() -
 def test_the_latest_endpoint_that_worked_comes_first_then_one_that_gossip_has_reached(
     worked: list[Endpoint], gossip: list[Endpoint]
 ) -> None:
-    before, remembered = Reached(Underlay(*PLACES), *PLACES), tuple[Endpoint, ...]()
-    for place in worked:
-        remembered = before.answer(place) or remembered
-    after = Reached(Underlay(*PLACES), *PLACES, worked=remembered)
-    after.endpoints.gossip_hosts = frozenset(place.host for place in gossip)
+    before, remembered = Reached(Underlay(*ENDPOINTS), *ENDPOINTS), tuple[Endpoint, ...]()
+    for endpoint in worked:
+        remembered = before.answer(endpoint) or remembered
+    after = Reached(Underlay(*ENDPOINTS), *ENDPOINTS, worked=remembered)
+    after.endpoints.gossip_hosts = frozenset(endpoint.host for endpoint in gossip)
     # The first endpoint in the record is remembered only if another one has worked before.
-    latest = [*reversed(worked)] if set(worked) != {PLACES[0]} else []
-    assert after.at() == next(iter([*latest, *(place for place in PLACES if place in gossip), *PLACES]))
+    latest = [*reversed(worked)] if set(worked) != {ENDPOINTS[0]} else []
+    assert after.at() == next(iter([*latest, *(endpoint for endpoint in ENDPOINTS if endpoint in gossip), *ENDPOINTS]))
 
 
 def test_only_the_latest_endpoints_that_worked_are_remembered() -> None:
-    places = tuple(Endpoint("192.0.2.1", port) for port in range(1, MAX_REMEMBERED + 10))
-    reached = Reached(Underlay(*places), *places)
-    remembered = [reached.answer(place) for place in places[1:]][-1]
+    endpoints = tuple(Endpoint("192.0.2.1", port) for port in range(1, MAX_REMEMBERED + 10))
+    reached = Reached(Underlay(*endpoints), *endpoints, worked=endpoints[:MAX_REMEMBERED])
+    remembered = reached.answer(endpoints[-1])
     assert len(remembered) == MAX_REMEMBERED
-    assert remembered[0] == places[-1]
+    assert remembered[0] == endpoints[-1]

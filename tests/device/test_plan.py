@@ -39,7 +39,7 @@ ADDRESSES = [IPv6Interface(f"fd00::{number}/{length}") for number in (1, 2) for 
 ENDPOINTS = [Endpoint("192.0.2.1", 51820), Endpoint("2001:db8::1", 51820), Endpoint("192.0.2.1", 4000)]
 
 endpoints = st.none() | st.sampled_from(ENDPOINTS)
-learned_maps = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(ENDPOINTS))
+configured_maps = st.dictionaries(st.sampled_from(KEYS), st.sampled_from(ENDPOINTS))
 
 
 routes = st.sets(st.sampled_from(ROUTES)).map(lambda found: tuple(sorted(found)))
@@ -94,16 +94,16 @@ def expected_endpoint(now: WgPeer | None, wanted: WgPeer, last: Endpoint | None)
     return wanted.endpoint
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_applying_the_difference_gives_what_is_wanted(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     wanted = replace(wanted, up=True, fwmark=MARK)
     peers = {
-        key: replace(goal, endpoint=expected_endpoint(now.peers.get(key), goal, learned.get(key)))
+        key: replace(goal, endpoint=expected_endpoint(now.peers.get(key), goal, configured.get(key)))
         for key, goal in wanted.peers.items()
     }
-    assert simulate(now, difference(now, wanted, learned)) == replace(wanted, peers=peers)
+    assert simulate(now, difference(now, wanted, configured)) == replace(wanted, peers=peers)
 
 
 @given(st.lists(states(), min_size=2, max_size=5))
@@ -122,29 +122,29 @@ def test_an_interface_that_is_followed_through_several_plans_is_what_it_would_be
             assert holders == [key for key in [followed.owner(prefix)] if key is not None]
 
 
-@given(states(), learned_maps)
-def test_nothing_is_done_when_nothing_differs(now: DeviceState, learned: Mapping[bytes, Endpoint]) -> None:
-    assert difference(now, now, learned) == ()
+@given(states(), configured_maps)
+def test_nothing_is_done_when_nothing_differs(now: DeviceState, configured: Mapping[bytes, Endpoint]) -> None:
+    assert difference(now, now, configured) == ()
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_a_second_difference_finds_nothing_left(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     wanted = replace(wanted, fwmark=MARK)
-    after = simulate(now, difference(now, wanted, learned))
+    after = simulate(now, difference(now, wanted, configured))
     configured = {key: goal.endpoint for key, goal in wanted.peers.items() if goal.endpoint is not None}
     assert difference(after, wanted, configured) == ()
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_no_prefix_ever_belongs_to_two_peers_on_the_way(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     """This leaves out WireGuard's rule that the newest owner gets a prefix. So a prefix that is taken from a peer shows
     up as one with two owners."""
     held = {key: set(each.allowed_ips) for key, each in now.peers.items()}
-    for operation in difference(now, wanted, learned):
+    for operation in difference(now, wanted, configured):
         match operation:
             case RemovePeer(key):
                 del held[key]
@@ -156,20 +156,20 @@ def test_no_prefix_ever_belongs_to_two_peers_on_the_way(
         assert len(everything) == len(set(everything))
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_the_plan_does_not_depend_on_the_order_of_maps(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     turned = [replace(each, peers=dict(reversed(list(each.peers.items())))) for each in (now, wanted)]
-    assert difference(turned[0], turned[1], learned) == difference(now, wanted, learned)
+    assert difference(turned[0], turned[1], configured) == difference(now, wanted, configured)
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_a_peer_is_set_twice_only_to_let_go_of_what_another_needs(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     seen: set[bytes] = set()
-    sets = [operation.peer for operation in difference(now, wanted, learned) if isinstance(operation, SetPeer)]
+    sets = [operation.peer for operation in difference(now, wanted, configured) if isinstance(operation, SetPeer)]
     for position, each in enumerate(sets):
         if each.public_key in seen:
             continue
@@ -178,34 +178,38 @@ def test_a_peer_is_set_twice_only_to_let_go_of_what_another_needs(
             assert set(each.allowed_ips) < set(now.peers[each.public_key].allowed_ips)
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_new_routes_come_last_and_others_go_first(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
-    kinds = [type(operation) for operation in difference(now, wanted, learned)]
+    kinds = [type(operation) for operation in difference(now, wanted, configured)]
     order = [SetInterface, RemovePeer, SetPeer, RemoveAddress, AddAddress, AddRoute, RemoveRoute]
     if AddRoute not in kinds:
         order.insert(1, order.pop())
     assert kinds == sorted(kinds, key=order.index)
 
 
-@given(states(), states(), learned_maps)
+@given(states(), states(), configured_maps)
 def test_a_destination_that_stays_reachable_never_lacks_a_route(
-    now: DeviceState, wanted: DeviceState, learned: Mapping[bytes, Endpoint]
+    now: DeviceState, wanted: DeviceState, configured: Mapping[bytes, Endpoint]
 ) -> None:
     """Checked with the first and last address of each prefix."""
     for table in Table:
         before, after = now.routes_in(table), wanted.routes_in(table)
-        places = {place for prefix in (*before, *after) for place in (prefix[0], prefix[-1])}
-        stay = {place for place in places if any(place in one for one in before) and any(place in one for one in after)}
+        addresses = {address for prefix in (*before, *after) for address in (prefix[0], prefix[-1])}
+        stay = {
+            address
+            for address in addresses
+            if any(address in one for one in before) and any(address in one for one in after)
+        }
         routes = set(before)
-        for operation in difference(now, wanted, learned):
+        for operation in difference(now, wanted, configured):
             match operation:
                 case AddRoute(prefix, to) if to is table:
                     routes.add(prefix)
                 case RemoveRoute(prefix, to) if to is table:
                     routes.discard(prefix)
-            assert all(any(place in route for route in routes) for place in stay)
+            assert all(any(address in route for route in routes) for address in stay)
 
 
 def test_a_prefix_that_moves_is_let_go_by_its_holder_first() -> None:

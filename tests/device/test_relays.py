@@ -56,15 +56,15 @@ def clients() -> list[NodeKey]:
     return list(everybody().rings.clients)
 
 
-def nowhere(members: Sequence[Member]) -> list[None]:
+def no_endpoints(members: Sequence[Member]) -> list[None]:
     return [None for _ in members]
 
 
-def first_place(members: Sequence[Member]) -> list[Endpoint | None]:
+def first_endpoint(members: Sequence[Member]) -> list[Endpoint | None]:
     return [next(iter(member.record.wireguard), None) for member in members]
 
 
-def going(vias: Mapping[int, list[int]], members: Members | None = None) -> Members:
+def with_vias(vias: Mapping[int, list[int]], members: Members | None = None) -> Members:
     """The members, after these clients have named these peers in their records."""
     members = members or everybody()
     changed: dict[NodeKey, Member | None] = {}
@@ -80,7 +80,7 @@ def fabric_of(views: Mapping[NodeKey, tuple[Members, Container[NodeKey]]], route
     devices: dict[NodeKey, DeviceState] = {}
     for key, (members, dead) in views.items():
         pruned = frozenset(other for other in members if other in dead)
-        device = desired_state(View(MESH.id, key, members, pruned, routes, 51820, 1420, 25), first_place)
+        device = desired_state(View(MESH.id, key, members, pruned, routes, 51820, 1420, 25), first_endpoint)
         assert device is not None
         devices[key] = device
     return Fabric(everybody(), devices)
@@ -119,7 +119,7 @@ def keys(numbers: frozenset[int]) -> frozenset[NodeKey]:
 def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
     mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], absent: frozenset[int]
 ) -> None:
-    members = going(vias, mesh).change(dict.fromkeys(keys(absent)))
+    members = with_vias(vias, mesh).change(dict.fromkeys(keys(absent)))
     pruned = keys(dead)
     live = [key for key in members if key not in pruned]
     fabric = fabric_of({key: (members, pruned) for key in live})
@@ -139,7 +139,7 @@ def test_as_long_as_all_agree_every_packet_arrives_over_two_peers_at_most(
 def test_networks_behind_members_are_reached_while_all_nodes_agree(
     mesh: Members, vias: dict[int, list[int]], dead: frozenset[int], bridge: int
 ) -> None:
-    members = going(vias, mesh)
+    members = with_vias(vias, mesh)
     behind = [*peers(), *clients()][bridge]
     pruned = keys(dead) - {behind}
     live = [key for key in members if key not in pruned]
@@ -158,20 +158,20 @@ def test_networks_behind_members_are_reached_while_all_nodes_agree(
 @given(st.data())
 def test_no_packet_is_decrypted_twice_by_a_node_even_if_nodes_disagree(data: st.DataObject) -> None:
     mesh = OLD
-    views = {key: (going(data.draw(VIAS), mesh), keys(data.draw(DEAD))) for key in everybody()}
+    views = {key: (with_vias(data.draw(VIAS), mesh), keys(data.draw(DEAD))) for key in everybody()}
     fabric = fabric_of(views)
     for one, other in permutations(everybody(), 2):
         path = fabric.walk(one, address(one), address(other))
         assert len(path) == len(set(path))
 
 
-def test_it_is_the_look_at_sources_that_keeps_packets_from_going_around() -> None:
+def test_the_check_of_source_addresses_prevents_loops() -> None:
     first, second, third, sender = peers()[:4]
     client = clients()[0]
     mesh = OLD
     views = {key: (mesh, NOBODY) for key in mesh}
     for at, believed in ((sender, 0), (first, 1), (second, 2), (third, 0)):
-        views[at] = (going({0: [believed]}, mesh), NOBODY)
+        views[at] = (with_vias({0: [believed]}, mesh), NOBODY)
     fabric = fabric_of(views)
     assert fabric.walk(sender, address(sender), address(client)) == [sender, first]
     around = fabric.walk(sender, address(sender), address(client), careless=True)
@@ -183,7 +183,7 @@ def test_it_is_the_look_at_sources_that_keeps_packets_from_going_around() -> Non
 def test_relays_that_decrypt_and_the_client_itself_find_the_same_one_and_it_has_a_tunnel_with_it(
     vias: dict[int, list[int]], dead: frozenset[int]
 ) -> None:
-    members, pruned = going(vias, OLD), keys(dead)
+    members, pruned = with_vias(vias, OLD), keys(dead)
     live = [key for key in members if key not in pruned]
     fabric = fabric_of({key: (members, pruned) for key in live})
     for client in (key for key in live if members[key].role is Role.CLIENT):
@@ -208,10 +208,10 @@ MESH_ADDRESS = IPv6Network((int(address(clients()[0])) >> 64 << 64, 64))[0]
 
 @QUICK
 @given(st.integers(0, CLIENTS - 1), VIAS, DEAD)
-def test_when_a_carrier_dies_the_warm_one_takes_over_and_nobody_elses_moves(
+def test_when_a_relay_dies_the_spare_takes_over_and_no_other_client_moves(
     client: int, vias: dict[int, list[int]], dead: frozenset[int]
 ) -> None:
-    members, pruned = going(vias), keys(dead)
+    members, pruned = with_vias(vias), keys(dead)
     before = relays_of(members[clients()[client]], members, pruned)
     if before is None:
         return
@@ -223,14 +223,14 @@ def test_when_a_carrier_dies_the_warm_one_takes_over_and_nobody_elses_moves(
         assert was.relay == before.relay or (now is not None and now.relay == was.relay)
 
 
-def test_clients_spread_evenly_over_their_carriers() -> None:
+def test_clients_spread_evenly_over_their_relays() -> None:
     ten = tuple(sorted(NodeKey(secret(f"even {number}").reveal()) for number in range(10)))
     rings = Rings.of(ten)
     many = [NodeKey(secret(f"client {number}").reveal()) for number in range(5000)]
     shares = Counter(rings.favourites(key)[0] for key in many)
-    warm = Counter(rings.favourites(key)[1] for key in many)
+    spares = Counter(rings.favourites(key)[1] for key in many)
     assert max(shares.values()) < 1.5 * 500
-    assert max(warm.values()) < 1.5 * 500
+    assert max(spares.values()) < 1.5 * 500
 
 
 @QUICK
@@ -252,7 +252,7 @@ def chosen_at(choice: RelayChoice, dead: frozenset[NodeKey], now: float) -> Node
     return choice.relay
 
 
-def test_a_client_moves_at_once_when_its_carrier_dies_and_returns_when_that_has_lived_for_a_minute() -> None:
+def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_lived_for_a_minute() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
     choice = RelayChoice(own)
@@ -282,7 +282,7 @@ def test_a_client_keeps_what_its_last_record_named_and_stays_where_it_is_when_al
     assert chosen_at(choice, frozenset(peers()), 100.0) == third
 
 
-def test_a_record_names_the_carrier_first_then_the_peers_of_the_routes_that_are_taken() -> None:
+def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_taken() -> None:
     own = clients()[0]
     choice = RelayChoice(own)
     assert choice.via(peers()) == ()
@@ -296,7 +296,7 @@ def test_a_record_names_the_carrier_first_then_the_peers_of_the_routes_that_are_
     assert len(choice.via(many)) == MAX_VIA
 
 
-def look(
+def update(
     choice: RelayChoice, now: float, silent: frozenset[NodeKey] = NOBODY, unfit: frozenset[NodeKey] = NOBODY
 ) -> None:
     choice.update(everybody(), NOBODY, now, silent=silent, unfit=unfit)
@@ -306,17 +306,17 @@ def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
     choice = RelayChoice(own, best)
-    look(choice, 0.0, frozenset({best}))
+    update(choice, 0.0, frozenset({best}))
     assert choice.relay == second
     tried, now = set(), 0.0
     while len(tried) < 4:
         # No other relay answers, either.
         tried.add(choice.relay)
-        look(choice, now, frozenset({best, second, *tried}))
+        update(choice, now, frozenset({best, second, *tried}))
         now = choice.next_deadline()
-    look(choice, now)
+    update(choice, now)
     found = choice.relay
-    look(choice, now + RETURN_AFTER / 2, frozenset({best, second}))
+    update(choice, now + RETURN_AFTER / 2, frozenset({best, second}))
     assert choice.relay == found
 
 
@@ -324,12 +324,12 @@ def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
     choice = RelayChoice(own, best)
-    look(choice, 0.0, unfit=frozenset({best}))
+    update(choice, 0.0, unfit=frozenset({best}))
     assert choice.relay == second
     for now in range(1, 600, 30):
-        look(choice, now, unfit=frozenset({best}))
+        update(choice, now, unfit=frozenset({best}))
         assert choice.relay == second
-    look(choice, 600.0, unfit=frozenset({best, second}))
+    update(choice, 600.0, unfit=frozenset({best, second}))
     assert choice.relay == second
-    look(choice, 601.0, silent=frozenset({second}), unfit=frozenset({best, second}))
+    update(choice, 601.0, silent=frozenset({second}), unfit=frozenset({best, second}))
     assert choice.relay == best

@@ -18,7 +18,7 @@ from smeg.model.device import Table
 from smeg.tunnels.traffic import members_at, next_hops_to
 from tests.builders import QUICK
 from tests.device.test_inherited_paths import view_of
-from tests.device.test_relays import everybody, nowhere, peers
+from tests.device.test_relays import everybody, no_endpoints, peers
 
 OWN, *OTHERS = peers()
 PARTS = st.builds(
@@ -41,7 +41,7 @@ def test_each_route_to_or_through_a_member_has_the_size_that_gets_through_to_it(
     forwarded: tuple[Route, ...], own: tuple[Route, ...], sizes: dict[NodeKey, int]
 ) -> None:
     view = replace(view_of(OWN), routes=forwarded, own_routes=own)
-    device = desired_state(view, nowhere)
+    device = desired_state(view, no_endpoints)
     assert device is not None
     expected = {(Table.MAIN, host_prefix(everybody()[key].address)): size for key, size in sizes.items()}
     for table, there, chosen in (

@@ -17,8 +17,8 @@ from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant
 MESH = MadeMesh("home")
 PEERS = sorted((MESH.founder(f"peer-{number}") for number in range(2)), key=lambda node: node.key)
 CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
-LOOK, PACKET, PACKET_BYTES = 2.0, 1.0, 288
-"""seconds between two looks at the tunnel, and between two packets, each with its answer."""
+POLL, PACKET, PACKET_BYTES = 2.0, 1.0, 288
+"""seconds between two polls of WireGuard, and between two packets, each with its answer."""
 REKEY, RETRY, REJECT = 120.0, 5.0, 180.0
 """seconds after which WireGuard makes new session keys, repeats a handshake, and rejects packets of an old session."""
 SILENT = 2.0
@@ -45,7 +45,7 @@ class End:
         couple, node, random = self.couple, self.node, Random(self.couple.random.random())
         self.core = Paths(MESH.id, node.key, node.identity, random, couple.wall, random.randbytes, self.preshared)
         self._applied = 0
-        self.tell(m.MembersChanged(MESH.id, 1, couple.members))
+        self.send(m.MembersChanged(MESH.id, 1, couple.members))
         self._apply()
 
     def reboot(self) -> None:
@@ -56,17 +56,17 @@ class End:
     def prune_other(self) -> None:
         """Think the other member dead, and remove the tunnel."""
         self.gone, self.session, self.silent_since = True, None, None
-        self.tell(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset({self.other.key})))
+        self.send(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset({self.other.key})))
         self._apply()
 
     def learn_alive(self) -> None:
         """Learn that the other member is alive after all."""
         self.gone = False
-        self.tell(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset()))
+        self.send(m.LivenessChanged(MESH.id, next(self.couple.numbers), 1, None, frozenset()))
         self._apply()
         self.couple.shake_hands()
 
-    def tell(self, message: object) -> None:
+    def send(self, message: object) -> None:
         couple, core = self.couple, self.core
         for out in [*core.handle(message, couple.now), *core.settle(couple.now)]:
             match out:
@@ -87,16 +87,16 @@ class End:
 
     def _apply(self) -> None:
         keys = {self.other.wireguard_key: self.key} if self.key is not None and not self.gone else {}
-        self.tell(m.PresharedApplied(MESH.id, next(self.couple.numbers), keys, self._applied))
+        self.send(m.PresharedApplied(MESH.id, next(self.couple.numbers), keys, self._applied))
 
     def report_stats(self, seen: int) -> None:
         now, silent = self.couple.now, {}
         if self.silent_since is not None and now - self.silent_since >= SILENT and not self.gone:
             silent = {self.other.key: m.Silence(self.silent_since, ())}
-        self.tell(m.TunnelsSeen(MESH.id, next(self.couple.numbers), silent))
+        self.send(m.TunnelsSeen(MESH.id, next(self.couple.numbers), silent))
         age = now - self.session if self.session is not None else None
         tunnels = {} if self.gone else {self.other.wireguard_key: PeerStats(None, age, seen, seen)}
-        self.tell(m.PeerStatsRead(MESH.id, tunnels))
+        self.send(m.PeerStatsRead(MESH.id, tunnels))
 
 
 class Couple:
@@ -127,7 +127,7 @@ class Couple:
         for end in self.ends:
             end.start()
         self.later(PACKET, self._talk)
-        self.later(LOOK, self._look)
+        self.later(POLL, self._poll)
 
     def wall(self) -> int:
         return WALL + int(self.now)
@@ -140,7 +140,7 @@ class Couple:
         self.sent.append((end, message))
         for _ in range(2 if self.random.random() < self.repetition else 1):
             if self.random.random() >= self.loss:
-                self.later(self.random.uniform(0.001, self.delay), lambda: end.tell(message))
+                self.later(self.random.uniform(0.001, self.delay), lambda: end.send(message))
 
     def run(self, seconds: float) -> None:
         until = self.now + seconds
@@ -155,7 +155,7 @@ class Couple:
             else:
                 assert at > self.now - 1.0, "a deadline that nothing moves"
                 self.now = max(self.now, at)
-                end.tell(m.Tick())
+                end.send(m.Tick())
         self.now = until
 
     def shake_hands(self) -> None:
@@ -181,8 +181,8 @@ class Couple:
         for end in self.ends:
             end.silent_since = self.now if end.silent_since is None else end.silent_since
 
-    def _look(self) -> None:
-        self.later(LOOK, self._look)
+    def _poll(self) -> None:
+        self.later(POLL, self._poll)
         for end in self.ends:
             end.report_stats(self._bytes)
 

@@ -6,6 +6,8 @@ a tunnel through. All other pairs use a relay or TCP: a host that reaches one pe
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Mapping
 from itertools import combinations, permutations, product
 from random import Random
 
@@ -14,8 +16,10 @@ from scenarios.script.model import Expectation, Group, Script, When
 from scenarios.simulated.stage import SimulatedStage
 from scenarios.simulated.wireguard import WireGuard
 
-SETTLES, STAYS = 180.0, 5.0
-"""seconds until all paths have to be right, and seconds for which they have to stay so."""
+TIMEOUT = 180.0
+"""seconds until all paths have to be right."""
+STABLE_FOR = 5.0
+"""seconds for which they have to stay so."""
 PEERS = {"open": {}, "old": {"families": "ipv4"}, "new": {"families": "ipv6"}}
 CLIENTS = {
     "home": {"nat": True},
@@ -30,34 +34,43 @@ BY_PATH = Expectation(1, When.AT_END, ByPath("direct"), "")
 
 
 class Nobody:
-    """An observer that ignores everything it is told."""
+    """An observer that ignores all reports."""
 
-    def report_liveness(self, *said: object) -> None: ...
-    def report_loop(self, *said: object) -> None: ...
-    def noticed(self, *said: object) -> None: ...
+    def report_liveness(self, *report: object) -> None: ...
+    def report_loop(self, *report: object) -> None: ...
+    def noticed(self, *report: object) -> None: ...
+
+
+def new_stage(counts: Mapping[str, int], seed: int) -> SimulatedStage:
+    """A mesh with so many hosts of each kind. The hosts of an office share a NAT."""
+    groups = tuple(
+        Group(kind, count, "peer" if kind in PEERS else "client", **(PEERS | CLIENTS)[kind])
+        for kind, count in counts.items()
+    )
+    hosts = sum(counts.values())
+    return SimulatedStage(Script("drawn", "", hosts, groups, {"demo": tuple(counts)}, expect=(BY_PATH,)), hosts, seed)
+
+
+def started_stage(counts: Mapping[str, int], seed: int) -> SimulatedStage:
+    stage = new_stage(counts, seed)
+    stage.set_up(Nobody())
+    return stage
 
 
 class RandomNetwork:
     def __init__(self, seed: int) -> None:
-        chance = Random(f"network {seed}")
-        kinds = ["open", *chance.choices(list(PEERS), [4, 1, 1], k=chance.randint(1, 3))]
-        kinds += chance.choices(list(CLIENTS), k=chance.randint(0, 3))
-        # All hosts of one kind are one group. The hosts of an office share a NAT.
-        groups = {kind: kinds.count(kind) for kind in dict.fromkeys(kinds)}
-        self.groups = tuple(
-            Group(kind, count, "peer" if kind in PEERS else "client", **(PEERS | CLIENTS)[kind])
-            for kind, count in groups.items()
-        )
-        script = Script("drawn", "", len(kinds), self.groups, {"demo": tuple(groups)}, expect=(BY_PATH,))
-        self.stage = SimulatedStage(script, len(kinds), seed)
+        random = Random(f"network {seed}")
+        kinds = ["open", *random.choices(list(PEERS), [4, 1, 1], k=random.randint(1, 3))]
+        kinds += random.choices(list(CLIENTS), k=random.randint(0, 3))
+        self.stage = new_stage(Counter(kinds), seed)
         self.hosts = list(self.stage.hosts)
         pairs = [frozenset(pair) for pair in combinations(self.hosts, 2)]
-        self.cut = {pair for pair in pairs if chance.random() < 0.15}
+        self.cut = {pair for pair in pairs if random.random() < 0.15}
         """Pairs of hosts between which all UDP packets are lost."""
         self.old: frozenset[str] = frozenset()
         """Hosts that run an older version."""
         while not self._has_relays():
-            self.cut = {pair for pair in pairs if chance.random() < 0.15}
+            self.cut = {pair for pair in pairs if random.random() < 0.15}
 
     def play(self) -> list[str]:
         """All hosts talk to each other until all paths are what the oracle says, or the time is over. Returns the
@@ -67,12 +80,12 @@ class RandomNetwork:
         assert isinstance(self.stage.tunnels, WireGuard)
         self.stage.tunnels.decrypting_relays = self.old
         self.stage.internet.blocked |= self.cut
-        end, right_since = self.stage.now + SETTLES, self.stage.now
+        end, right_since = self.stage.now + TIMEOUT, self.stage.now
         while True:
             self.stage.run(1.0)
             mistakes = self._mistakes()
             right_since = self.stage.now if mistakes else right_since
-            if self.stage.now >= (end if mistakes else right_since + STAYS):
+            if self.stage.now >= (end if mistakes else right_since + STABLE_FOR):
                 return mistakes
 
     # The oracle.
@@ -93,7 +106,7 @@ class RandomNetwork:
 
     def _has_relays(self) -> bool:
         """Whether every two hosts without a common address family have a third peer that reaches both. They have no
-        other way."""
+        other path."""
         sides = [[host for host in self.hosts if self.kind(host) == kind] for kind in ("old", "new")]
         thirds = [host for host in self.hosts if self.kind(host) == "open"]
         return all(
@@ -113,12 +126,12 @@ class RandomNetwork:
         """The paths that differ from what the oracle says."""
         found = []
         pairs = list(permutations(self.hosts, 2))
-        for (one, other), way in zip(pairs, self.stage.ping_pairs(pairs), strict=True):
+        for (one, other), path in zip(pairs, self.stage.ping_pairs(pairs), strict=True):
             if self._may_fail(one, other) or self._may_fail(other, one):
                 continue
-            said, direct = self.stage.path(one, other), self.is_direct(one, other)
+            reported, direct = self.stage.path(one, other), self.is_direct(one, other)
             right = {"direct"} if direct else {"tcp", "relay"}
-            if not way.arrived or said not in right:
-                how = f"{way.end}, by {' '.join(way.hosts)}"
-                found.append(f"{one} says of {other} {said} ({how}) instead of {' or '.join(sorted(right))}")
+            if not path.arrived or reported not in right:
+                how = f"{path.end}, by {' '.join(path.hosts)}"
+                found.append(f"{one} reports for {other} {reported} ({how}) instead of {' or '.join(sorted(right))}")
         return found

@@ -28,10 +28,10 @@ def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(clie
     assert sum(end.messages for end in couple.ends) == 8
 
 
-def test_an_idle_tunnel_costs_no_letter() -> None:
+def test_an_idle_tunnel_costs_no_message() -> None:
     couple = Couple()
     couple.talks = False
-    couple.run(2 * RENEW_AFTER)
+    couple.run(RENEW_AFTER + REJECT)
     assert [end.messages for end in couple.ends] == [0, 0]
 
 
@@ -45,7 +45,7 @@ def test_an_idle_tunnel_costs_no_letter() -> None:
     restarts=st.lists(st.tuples(st.floats(0.0, 100.0), st.integers(0, 1)), max_size=4),
     outage=st.floats(0.0, 30.0),
 )
-def test_letters_that_are_lost_repeated_or_late_and_daemons_that_restart_cost_no_packet(
+def test_messages_that_are_lost_repeated_or_late_and_daemons_that_restart_cost_no_packet(
     seed: int,
     client: bool,
     loss: float,
@@ -132,11 +132,11 @@ def test_turning_keys_off_at_one_end_removes_them_at_both(which: int) -> None:
     assert couple.lost == 0
 
 
-def test_letters_that_somebody_sends_again_change_nothing() -> None:
+def test_messages_that_somebody_sends_again_change_nothing() -> None:
     couple = Couple()
     couple.run(2 * SOON)
     key = couple.common()
     for to, message in list(couple.sent):
-        to.tell(message)
+        to.send(message)
     couple.run(2 * SOON)
     assert couple.common() == key

@@ -1,6 +1,6 @@
 """In any network, members reach each other by the best path that there is, and report which one it is.
 
-`SMEG_NETWORKS=1000` tries 1000 networks.
+The long tests try more networks. With `SMEG_NETWORKS=1000` they try 1000.
 """
 
 from __future__ import annotations
@@ -15,17 +15,24 @@ from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import RandomNetwork
 
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
-PARTS = 8
+QUICK_NETWORKS = 24
 
 
-@pytest.mark.parametrize("part", range(PARTS))
-def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(part: int) -> None:
-    found = {seed: RandomNetwork(seed).play() for seed in range(part, NETWORKS, PARTS)}
-    assert {seed: mistakes for seed, mistakes in found.items() if mistakes} == {}
+def quick_and_long(quick: int, total: int) -> list:
+    return [
+        pytest.param(range(quick), id="quick"),
+        pytest.param(range(quick, total), id="long", marks=pytest.mark.long),
+    ]
 
 
-@pytest.mark.parametrize("part", range(PARTS))
-def test_members_of_an_older_version_are_reached_too(part: int, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("seeds", quick_and_long(QUICK_NETWORKS, NETWORKS))
+def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds: range) -> None:
+    mistakes = {seed: RandomNetwork(seed).play() for seed in seeds}
+    assert {seed: each for seed, each in mistakes.items() if each} == {}
+
+
+@pytest.mark.parametrize("seeds", quick_and_long(QUICK_NETWORKS // 3, NETWORKS // 4))
+def test_members_of_an_older_version_are_reached_too(seeds: range, monkeypatch: pytest.MonkeyPatch) -> None:
     """Relays have to decrypt their packets."""
     old = frozenset[str]()
     made = MeshSettings.own_record
@@ -36,7 +43,7 @@ def test_members_of_an_older_version_are_reached_too(part: int, monkeypatch: pyt
 
     monkeypatch.setattr(MeshSettings, "own_record", as_older)
     found = {}
-    for seed in range(part, NETWORKS // 4, PARTS):
+    for seed in seeds:
         network = RandomNetwork(seed)
         old = network.old = frozenset(network.hosts[seed % 2 :: 2])
         found[seed] = network.play()

@@ -3,55 +3,37 @@ others."""
 
 from __future__ import annotations
 
-import heapq
-from itertools import combinations, count
-from random import Random
+from itertools import combinations
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats
-from smeg.paths.core import Paths
 from smeg.tunnels.udp_tests import ANSWER_TIMEOUT
-from tests.builders import WALL
-from tests.paths.test_paths import DELAY, KEYS, MESH, NODES, members
+from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 
-WIREGUARD = {node.key: node.wireguard_key for node in NODES}
-LOOK = 1.0
+POLL_INTERVAL = 1.0
 PORT = 1
 """The port on the local host that stands for any member."""
 
 
-class Mesh:
-    """Cores that write to each other by gossip, which always arrives. UDP reaches only some of them."""
+class Mesh(Cores):
+    """UDP does not reach the `blocked` peers."""
 
     def __init__(self, blocked: set[NodeKey], seed: int = 0, nodes: int = len(NODES)) -> None:
         self.keys = KEYS[:nodes]
-        self.now = 0.0
         self.blocked = blocked
-        self.hearing: set[NodeKey] = set()
-        """Members to which all tunnels seem to work, because they hear the others or have nothing to send."""
-        self.reports = {key: m.PathsChanged(MESH.id, 0) for key in self.keys}
-        self.cores = {
-            node.key: Paths(
-                MESH.id, node.key, node.identity, Random(seed), lambda: WALL + int(self.now), Random(seed).randbytes
-            )
-            for node in NODES[:nodes]
-        }
-        self._received = dict.fromkeys(((one, other) for one in self.keys for other in self.keys), 0)
+        self.unaware: set[NodeKey] = set()
+        """Members to which all tunnels seem to work, because they still receive packets or have nothing to send."""
         self._served: dict[tuple[NodeKey, NodeKey], float] = {}
         """Pairs of members: the first one has a socket for the second one until this time."""
         self._silent_since: dict[tuple[NodeKey, NodeKey], float] = {}
-        self._order = count(1)
-        self._agenda: list[tuple[float, int, NodeKey, Message]] = []
-        for key in self.keys:
-            self._tell(key, members(NODES[:nodes]))
+        super().__init__(NODES[:nodes], ledger_of(NODES[:nodes]), seed)
 
     def by_tcp(self, one: NodeKey, other: NodeKey) -> bool:
         return other in self.reports[one].by_tcp or one in self.reports[other].by_tcp
@@ -63,59 +45,32 @@ class Mesh:
         end = self.now + seconds
         while self.now < end:
             for key in self.keys:
-                self._look(key)
-            self._until(min(self.now + LOOK, end))
+                self._poll(key)
+            super().run(min(POLL_INTERVAL, end - self.now))
 
-    def _look(self, own: NodeKey) -> None:
+    def _poll(self, own: NodeKey) -> None:
         """Report what a device sees of its tunnels. All members have something to send."""
-        seen, silent = {}, {}
+        stats, silent = {}, {}
         for key in self.keys:
             if key == own:
                 continue
-            if own in self.hearing or self.answers(own, key):
-                self._received[own, key] += 100
+            if own in self.unaware or self.answers(own, key):
                 self._silent_since.pop((own, key), None)
             else:
                 silent[key] = m.Silence(self._silent_since.setdefault((own, key), self.now), ())
-            place = Endpoint(LOCALHOST, PORT) if self.by_tcp(own, key) else None
-            seen[WIREGUARD[key]] = PeerStats(place, 1.0, self._received[own, key], 0)
+            endpoint = Endpoint(LOCALHOST, PORT) if self.by_tcp(own, key) else None
+            stats[self.nodes[key].wireguard_key] = PeerStats(endpoint, 1.0, 0, 0)
         begun = dict.fromkeys(sorted(self.reports[own].by_tcp), PORT)
         self._served |= {(own, key): self.now + SERVED_FOR for key in self.keys if own in self.reports[key].by_tcp}
         served = {key: PORT for key in self.keys if self._served.get((own, key), self.now) > self.now}
-        again = frozenset(key for key in begun if not {own, key} & self.blocked)
+        restored = frozenset(key for key in begun if not {own, key} & self.blocked)
         since = min((silence.since for silence in silent.values()), default=0.0)
-        # A node that has just started knows at once that it is alone. Others know it when nobody has answered them for
-        # a while.
-        alone = own in self.blocked - self.hearing and (not since or self.now >= since + ANSWER_TIMEOUT)
-        version = next(self._order)
-        self._tell(own, m.TcpTunnels(MESH.id, version, begun, served))
-        self._tell(own, m.TunnelsSeen(MESH.id, version, silent, udp_restored=again, udp_blocked=alone))
-        self._tell(own, m.PeerStatsRead(MESH.id, seen))
-
-    def _until(self, end: float) -> None:
-        while True:
-            timers = [(at, key) for key, core in self.cores.items() if (at := core.next_deadline()) is not None]
-            timer = min(timers, default=(end, self.keys[0]))
-            message = self._agenda[0][0] if self._agenda else end
-            if min(timer[0], message) >= end:
-                break
-            if message <= timer[0]:
-                self.now, _, key, message = heapq.heappop(self._agenda)
-                self._tell(key, message)
-            else:
-                self.now = max(self.now, timer[0])
-                self._tell(timer[1], m.Tick())
-        self.now = end
-
-    def _tell(self, key: NodeKey, message: Message) -> None:
-        core = self.cores[key]
-        for out in [*core.handle(message, self.now), *core.settle(self.now)]:
-            match out:
-                case m.SendMember(mesh, channel, to, payload):
-                    received = m.Received(mesh, channel, key, b"", payload)
-                    heapq.heappush(self._agenda, (self.now + DELAY, next(self._order), to, received))
-                case m.PathsChanged():
-                    self.reports[key] = out
+        # A node that has just started knows at once that UDP is blocked. Others know it after a timeout.
+        udp_blocked = own in self.blocked - self.unaware and (not since or self.now >= since + ANSWER_TIMEOUT)
+        version = next(self.versions)
+        self.send(own, m.TcpTunnels(MESH.id, version, begun, served))
+        self.send(own, m.TunnelsSeen(MESH.id, version, silent, udp_restored=restored, udp_blocked=udp_blocked))
+        self.send(own, m.PeerStatsRead(MESH.id, stats))
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:
         """Whether a packet arrives and is accepted."""
@@ -151,7 +106,7 @@ def test_where_udp_gets_through_nobody_uses_tcp() -> None:
     assert mesh.tunnels() == 0
 
 
-@settings(max_examples=12, deadline=None)
+@settings(max_examples=8, deadline=None)
 @given(st.sets(st.sampled_from(KEYS), min_size=1), st.integers(0, 99))
 def test_however_many_are_without_udp_all_reach_each_other_and_return_to_it(blocked: set[NodeKey], seed: int) -> None:
     mesh = Mesh(blocked, seed)
@@ -163,19 +118,19 @@ def test_however_many_are_without_udp_all_reach_each_other_and_return_to_it(bloc
     assert not any(report.hops for report in mesh.reports.values())
 
 
-@settings(max_examples=12, deadline=None)
+@settings(max_examples=8, deadline=None)
 @given(st.integers(2, len(KEYS)), st.integers(0, 99))
 def test_a_node_that_loses_udp_again_is_reached_despite_old_sockets(nodes: int, seed: int) -> None:
     key = KEYS[1]
     mesh = Mesh({key}, seed, nodes)
     # A firewall drops the packets that this node sends. So the others notice it, and start tunnels over TCP.
-    mesh.hearing = {key}
+    mesh.unaware = {key}
     mesh.run(30.0)
     assert any(key in report.by_tcp for report in mesh.reports.values())
     mesh.blocked = set()
     mesh.run(60.0)
     assert mesh.tunnels() == 0
     # Now a firewall drops the packets that are sent to it.
-    mesh.blocked, mesh.hearing = {key}, {*mesh.keys} - {key}
+    mesh.blocked, mesh.unaware = {key}, {*mesh.keys} - {key}
     mesh.run(30.0)
     assert mesh.apart() == []

@@ -29,12 +29,12 @@ class Pair:
     def run(self, until: float) -> None:
         now = 0.0
         while now < until:
-            packets = [(packet, HERE, place) for packet, place in self.one.due(now)]
-            packets += [(packet, self._other_from, place) for packet, place in self.other.due(now)]
-            for packet, source, place in packets:
-                answer = self._reached[place].receive(packet, source) if place in self._reached else None
+            packets = [(packet, HERE, endpoint) for packet, endpoint in self.one.due(now)]
+            packets += [(packet, self._other_from, endpoint) for packet, endpoint in self.other.due(now)]
+            for packet, source, endpoint in packets:
+                answer = self._reached[endpoint].receive(packet, source) if endpoint in self._reached else None
                 if answer is not None and source in self._reached:
-                    assert self._reached[source].receive(answer, place) is None
+                    assert self._reached[source].receive(answer, endpoint) is None
             now += FIRST_INTERVAL
 
     def found(self) -> list[Endpoint | None]:
@@ -79,7 +79,7 @@ def test_strangers_get_no_answer_and_prove_nothing() -> None:
 def test_a_member_with_an_impossible_key_is_left_out() -> None:
     probes = PathProbes(ONE, Random(1).randbytes)
     probes.set_members({bytes(32): (HERE,), x25519_public(OTHER): (THERE,)}, 0.0)
-    assert [place for _, place in probes.due(0.0)] == [THERE]
+    assert [endpoint for _, endpoint in probes.due(0.0)] == [THERE]
 
 
 def test_attempts_become_rarer_but_never_end() -> None:

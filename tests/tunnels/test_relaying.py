@@ -30,9 +30,9 @@ from tests.builders import QUICK, WALL, secret
 
 RELAY, SECOND, THIRD, ALICE, BOB, CAROL = SECRETS = [secret(f"relaying {number}") for number in range(6)]
 KEYS = {each: x25519_public(each) for each in SECRETS}
-PLACES = {each: Endpoint(f"192.0.2.{number}", 51820) for number, each in enumerate(SECRETS, 1)}
+ENDPOINTS = {each: Endpoint(f"192.0.2.{number}", 51820) for number, each in enumerate(SECRETS, 1)}
 STRANGER = Endpoint("198.51.100.1", 51820)
-A, B, C = (PLACES[each] for each in (ALICE, BOB, CAROL))
+A, B, C = (ENDPOINTS[each] for each in (ALICE, BOB, CAROL))
 ONE, TWO = 0x01020304, 0xF0000001
 """Session numbers."""
 
@@ -41,7 +41,7 @@ def octets(number: int) -> bytes:
     return number.to_bytes(4, "little")
 
 
-def call(to, number=ONE, by=ALICE) -> bytes:
+def initiate(to, number=ONE, by=ALICE) -> bytes:
     """The first packet of a handshake."""
     return initiation(by, KEYS[to], WALL, bytes(ENTROPY - 5) + b"\1" + octets(number))
 
@@ -60,38 +60,40 @@ def cookie(to: int) -> bytes:
     return (COOKIE + octets(to)).ljust(64, b"c")
 
 
-def relay(own=RELAY, through: Mapping = {}, places: Mapping = PLACES) -> RelayTable:
+def relay(own=RELAY, through: Mapping = {}, endpoints: Mapping = ENDPOINTS) -> RelayTable:
     """A relay that has a tunnel with each other member. It reaches some of them `through` other relays."""
-    made = RelayTable(KEYS[own])
-    tunnels = {KEYS[each]: PeerStats(places[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own}
-    made.set_endpoints(tunnels, [KEYS[each] for each in through], 0.0)
-    return made
+    table = RelayTable(KEYS[own])
+    tunnels = {
+        KEYS[each]: PeerStats(endpoints[through.get(each, each)], 1.0, 0, 0) for each in SECRETS if each is not own
+    }
+    table.set_endpoints(tunnels, [KEYS[each] for each in through], 0.0)
+    return table
 
 
-def connected(made: RelayTable, now: float = 0.0) -> RelayTable:
+def connected(table: RelayTable, now: float = 0.0) -> RelayTable:
     """The relay, after Alice has made a session with Bob. She has the number `ONE`, he has `TWO`."""
-    assert made.pass_on(call(BOB), A, now) == B
-    assert made.pass_on(answer(TWO, ONE), B, now) == A
-    return made
+    assert table.pass_on(initiate(BOB), A, now) == B
+    assert table.pass_on(answer(TWO, ONE), B, now) == A
+    return table
 
 
 def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
-    made = connected(relay())
+    table = connected(relay())
     assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
-    assert made.pass_on(data(TWO), A, 1.0) == B
-    assert made.pass_on(data(ONE), B, 1.0) == A
-    assert made.session_numbers() == {ONE, TWO}
+    assert table.pass_on(data(TWO), A, 1.0) == B
+    assert table.pass_on(data(ONE), B, 1.0) == A
+    assert table.session_numbers() == {ONE, TWO}
 
 
 def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
-    made = relay()
-    made.pass_on(call(BOB), A, 0.0)
-    assert made.pass_on(cookie(ONE), B, 0.1) == A
+    table = relay()
+    table.pass_on(initiate(BOB), A, 0.0)
+    assert table.pass_on(cookie(ONE), B, 0.1) == A
     assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == B
 
 
 def test_packets_for_the_relay_itself_are_left_to_its_wireguard() -> None:
-    assert relay().pass_on(call(RELAY), A, 0.0) is None
+    assert relay().pass_on(initiate(RELAY), A, 0.0) is None
 
 
 PACKETS = st.one_of(
@@ -108,58 +110,59 @@ PACKETS = st.one_of(
 @QUICK
 @given(PACKETS, st.sampled_from([A, B, C, STRANGER]))
 def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
-    made = connected(relay())
-    assert made.pass_on(packet, source, 1.0) is None
-    assert made.session_numbers() == {ONE, TWO}
+    table = connected(relay())
+    assert table.pass_on(packet, source, 1.0) is None
+    assert table.session_numbers() == {ONE, TWO}
 
 
 def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
-    made = connected(relay())
-    for packet in (call(BOB, 7), answer(7, ONE), cookie(ONE), data(ONE), data(TWO)):
-        assert made.pass_on(packet, STRANGER, 1.0) is None
+    table = connected(relay())
+    for packet in (initiate(BOB, 7), answer(7, ONE), cookie(ONE), data(ONE), data(TWO)):
+        assert table.pass_on(packet, STRANGER, 1.0) is None
     unknown = secret("a stranger")
-    assert made.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) is None
+    assert table.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) is None
 
 
 def test_a_copied_session_number_cuts_nobody_off() -> None:
-    made = relay()
-    made.pass_on(call(BOB), A, 0.0)
+    table = relay()
+    table.pass_on(initiate(BOB), A, 0.0)
     # Carol uses Alice's number before Bob has answered her, and when the session exists.
-    made.pass_on(call(BOB, by=CAROL), C, 0.0)
-    assert made.pass_on(answer(TWO, ONE), B, 0.0) == A
-    made.pass_on(call(BOB, by=CAROL), C, 0.1)
-    made.pass_on(answer(3, ONE), B, 0.1)
+    table.pass_on(initiate(BOB, by=CAROL), C, 0.0)
+    assert table.pass_on(answer(TWO, ONE), B, 0.0) == A
+    table.pass_on(initiate(BOB, by=CAROL), C, 0.1)
+    table.pass_on(answer(3, ONE), B, 0.1)
     # Alice calls Carol, too, who answers with Bob's number.
-    assert made.pass_on(call(CAROL, 4), A, 0.2) == C
-    made.pass_on(answer(TWO, 4), C, 0.2)
-    assert made.pass_on(data(TWO), A, 0.3) == B
-    assert made.pass_on(data(ONE), B, 0.3) == A
-    assert made.pass_on(data(TWO), C, 0.3) is None
+    assert table.pass_on(initiate(CAROL, 4), A, 0.2) == C
+    table.pass_on(answer(TWO, 4), C, 0.2)
+    assert table.pass_on(data(TWO), A, 0.3) == B
+    assert table.pass_on(data(ONE), B, 0.3) == A
+    assert table.pass_on(data(TWO), C, 0.3) is None
 
 
-def test_of_two_calls_that_cross_only_the_first_arrives() -> None:
-    made = relay()
-    assert made.pass_on(call(BOB), A, 0.0) == B
-    assert made.pass_on(call(ALICE, 5, BOB), B, 0.1) is None
-    assert made.pass_on(call(CAROL, 6, BOB), B, 0.1) == C
-    assert made.pass_on(call(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first call was in vain"
+def test_of_two_initiations_that_cross_only_the_first_arrives() -> None:
+    table = relay()
+    assert table.pass_on(initiate(BOB), A, 0.0) == B
+    assert table.pass_on(initiate(ALICE, 5, BOB), B, 0.1) is None
+    assert table.pass_on(initiate(CAROL, 6, BOB), B, 0.1) == C
+    assert table.pass_on(initiate(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first initiation was lost"
 
 
-def test_a_call_does_not_go_in_a_circle_of_relays_that_disagree() -> None:
+def test_an_initiation_does_not_loop_between_relays_that_disagree() -> None:
     relays = {
-        PLACES[own]: relay(own, {BOB: onwards}) for own, onwards in ((RELAY, SECOND), (SECOND, THIRD), (THIRD, RELAY))
+        ENDPOINTS[own]: relay(own, {BOB: onwards})
+        for own, onwards in ((RELAY, SECOND), (SECOND, THIRD), (THIRD, RELAY))
     }
-    source, to, hops = A, PLACES[RELAY], []
+    source, to, hops = A, ENDPOINTS[RELAY], []
     while to in relays and len(hops) < 10:
         hops.append(to)
-        source, to = to, relays[to].pass_on(call(BOB), source, 0.0)
-    assert hops == [PLACES[each] for each in (RELAY, SECOND, THIRD, RELAY)]
+        source, to = to, relays[to].pass_on(initiate(BOB), source, 0.0)
+    assert hops == [ENDPOINTS[each] for each in (RELAY, SECOND, THIRD, RELAY)]
 
 
 def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
     first, second = relay(RELAY, {BOB: SECOND}), relay(SECOND, {ALICE: RELAY})
-    one, other = PLACES[RELAY], PLACES[SECOND]
-    for packet, back in ((call(BOB), False), (answer(TWO, ONE), True), (data(TWO), False), (data(ONE), True)):
+    one, other = ENDPOINTS[RELAY], ENDPOINTS[SECOND]
+    for packet, back in ((initiate(BOB), False), (answer(TWO, ONE), True), (data(TWO), False), (data(ONE), True)):
         if back:
             assert second.pass_on(packet, B, 0.0) == one
             assert first.pass_on(packet, other, 0.0) == A
@@ -169,51 +172,51 @@ def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
 
 
 def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
-    made, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
-    tunnels = {KEYS[each]: PeerStats(place, 1.0, 0, 0) for each, place in {**PLACES, ALICE: moved}.items()}
-    made.set_endpoints(tunnels, [], 0.0)
-    assert made.pass_on(data(ONE), B, 1.0) == moved
-    assert made.pass_on(data(TWO), moved, 1.0) == B
-    assert made.pass_on(data(TWO), A, 1.0) is None
+    table, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
+    tunnels = {KEYS[each]: PeerStats(endpoint, 1.0, 0, 0) for each, endpoint in {**ENDPOINTS, ALICE: moved}.items()}
+    table.set_endpoints(tunnels, [], 0.0)
+    assert table.pass_on(data(ONE), B, 1.0) == moved
+    assert table.pass_on(data(TWO), moved, 1.0) == B
+    assert table.pass_on(data(TWO), A, 1.0) is None
 
 
 def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
     # Alice has called Bob and Carol, who are both behind another relay. Carol has called Alice, too.
-    made, at = relay(through={BOB: SECOND, CAROL: SECOND}), PLACES[SECOND]
+    table, at = relay(through={BOB: SECOND, CAROL: SECOND}), ENDPOINTS[SECOND]
     for packet, source in (
-        (call(BOB, 1), A),
+        (initiate(BOB, 1), A),
         (answer(11, 1), at),
-        (call(CAROL, 2), A),
+        (initiate(CAROL, 2), A),
         (answer(12, 2), at),
-        (call(ALICE, 13, CAROL), at),
+        (initiate(ALICE, 13, CAROL), at),
         (answer(3, 13, CAROL), A),
     ):
-        assert made.pass_on(packet, source, 0.0)
-    made.end(KEYS[BOB], KEYS[ALICE])
-    assert made.session_numbers() == {2, 12, 3, 13}
-    assert [made.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
-    assert [made.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
-    made.end(KEYS[ALICE], KEYS[SECOND])
-    assert made.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
-    made.end(KEYS[ALICE], KEYS[CAROL])
-    assert made.session_numbers() == set()
+        assert table.pass_on(packet, source, 0.0)
+    table.end(KEYS[BOB], KEYS[ALICE])
+    assert table.session_numbers() == {2, 12, 3, 13}
+    assert [table.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
+    assert [table.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
+    table.end(KEYS[ALICE], KEYS[SECOND])
+    assert table.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
+    table.end(KEYS[ALICE], KEYS[CAROL])
+    assert table.session_numbers() == set()
 
 
-def test_sessions_and_calls_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
-    made = connected(relay())
-    assert made.pass_on(call(CAROL, 5), A, 1.0) == C
-    made.pass_on(call(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
-    assert made.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
-    made.pass_on(call(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
-    assert made.session_numbers() == set()
+def test_sessions_and_initiations_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
+    table = connected(relay())
+    assert table.pass_on(initiate(CAROL, 5), A, 1.0) == C
+    table.pass_on(initiate(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
+    assert table.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
+    table.pass_on(initiate(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
+    assert table.session_numbers() == set()
 
 
 def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
-    made = relay()
+    table = relay()
 
     def passed(count: int, now: float, by=ALICE) -> int:
         numbers = range(int(now) * 1000, int(now) * 1000 + count)
-        return [made.pass_on(call(BOB, number, by), PLACES[by], now) for number in numbers].count(B)
+        return [table.pass_on(initiate(BOB, number, by), ENDPOINTS[by], now) for number in numbers].count(B)
 
     assert passed(int(HANDSHAKE_BURST) + 20, 1.0) == HANDSHAKE_BURST
     assert passed(2 * int(HANDSHAKE_RATE), 2.0) == HANDSHAKE_RATE
@@ -221,15 +224,15 @@ def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
 
 
 def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> None:
-    made = connected(relay())
-    tunnels = {KEYS[each]: PeerStats(PLACES[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
+    table = connected(relay())
+    tunnels = {KEYS[each]: PeerStats(ENDPOINTS[CAROL], 1.0, 0, 0) for each in (BOB, CAROL)}
     tunnels[KEYS[ALICE]] = PeerStats(A, 1.0, 0, 0)
     for now, expected in ((1.0, A), (1.0 + FORMER_RELAY_GRACE, None)):
-        made.set_endpoints(tunnels, [KEYS[BOB]], now)
-        assert made.pass_on(data(ONE), B, now) == expected
+        table.set_endpoints(tunnels, [KEYS[BOB]], now)
+        assert table.pass_on(data(ONE), B, now) == expected
 
 
 def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
-    made = relay()
-    assert made.pass_on(call(BOB, 5), A, 0.0) == B
-    assert connected(made, 0.1).pass_on(call(ALICE, 6, BOB), B, 0.2) == A
+    table = relay()
+    assert table.pass_on(initiate(BOB, 5), A, 0.0) == B
+    assert connected(table, 0.1).pass_on(initiate(ALICE, 6, BOB), B, 0.2) == A

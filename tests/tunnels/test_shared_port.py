@@ -11,7 +11,7 @@ from smeg.schedule import Schedule
 from smeg.tunnels.path_probes import PathProbes
 from smeg.tunnels.relaying import Flow
 from smeg.tunnels.shared_port import REFRESH_FOR_STRANGER, SharedPort
-from tests.tunnels.test_relaying import ALICE, BOB, KEYS, ONE, PLACES, RELAY, TWO, A, B, answer, call, data
+from tests.tunnels.test_relaying import ALICE, BOB, ENDPOINTS, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 
 MOVED = Endpoint("198.51.100.9", 1024)
 
@@ -55,10 +55,10 @@ class Bench:
     """A relay through which Alice and Bob have a session."""
 
     def __init__(self) -> None:
-        self.places = {KEYS[each]: PLACES[each] for each in (ALICE, BOB)}
+        self.endpoints = {KEYS[each]: ENDPOINTS[each] for each in (ALICE, BOB)}
         self.port = Port()
         self.start_daemon()
-        assert self.passed(0.0, (A, call(BOB)), (B, answer(TWO, ONE))) == [B, A]
+        assert self.passed(0.0, (A, initiate(BOB)), (B, answer(TWO, ONE))) == [B, A]
         assert self.port.sessions == {ONE, TWO}
 
     def start_daemon(self) -> None:
@@ -67,7 +67,7 @@ class Bench:
         self.relay.opened(self.port)
 
     def _tunnels(self) -> dict[bytes, PeerStats]:
-        return {key: PeerStats(place, 1.0, 0, 0) for key, place in self.places.items()}
+        return {key: PeerStats(endpoint, 1.0, 0, 0) for key, endpoint in self.endpoints.items()}
 
     def passed(self, now: float, *packets: tuple[Endpoint, bytes]) -> list[Endpoint]:
         """The endpoints to which these packets were sent on."""
@@ -81,7 +81,7 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench = Bench()
     bench.passed(1.0, (B, data(ONE)))
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
-    bench.places[KEYS[ALICE]] = MOVED
+    bench.endpoints[KEYS[ALICE]] = MOVED
     assert bench.passed(1.0 + REFRESH_FOR_STRANGER, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
 

@@ -1,0 +1,52 @@
+"""A member that gets no answer from a client makes it restart the tunnel with its relay, but not too often."""
+
+from __future__ import annotations
+
+from smeg import messages as m
+from smeg.core import Message
+from smeg.device.relays import Relays
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.paths.silent_clients import RESTART_INTERVAL
+from tests.builders import grant
+from tests.paths.cores import KEYS, MESH, NODES, Cores, ledger_of
+
+CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
+LEDGER = ledger_of([*NODES, CLIENT])
+RELAYS = Relays(LEDGER.members, frozenset()).of(LEDGER.members[CLIENT.key])
+OTHERS = [key for key in KEYS if key not in RELAYS.all()]
+RELAYED_IS_SILENT = m.TunnelsSeen(MESH.id, 1, {}, silent_through_relay=frozenset({CLIENT.key}))
+DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, 1, {CLIENT.key: m.Silence(0.0, ())})
+
+
+class Mesh(Cores):
+    def __init__(self) -> None:
+        self._restarted: list[bytes] = []
+        super().__init__([*NODES, CLIENT], LEDGER, seed=0)
+
+    def emitted(self, key: NodeKey, message: Message) -> None:
+        super().emitted(key, message)
+        if isinstance(message, m.RestartTunnel) and key == CLIENT.key:
+            self._restarted.append(message.wireguard)
+
+    def restarts_after(self, key: NodeKey, report: m.TunnelsSeen) -> set[NodeKey]:
+        """The peers whose tunnels the client restarts after a member's Device actor has reported this."""
+        self._restarted.clear()
+        self.send(key, report)
+        self.run(0.5)
+        return {node.key for node in NODES if node.wireguard_key in self._restarted}
+
+
+def test_only_failures_that_concern_the_relays_cause_a_restart() -> None:
+    assert Mesh().restarts_after(OTHERS[0], RELAYED_IS_SILENT) == {RELAYS.relay}
+    assert Mesh().restarts_after(RELAYS.spare, DIRECT_IS_SILENT) == {RELAYS.relay, RELAYS.spare}
+    assert Mesh().restarts_after(OTHERS[0], DIRECT_IS_SILENT) == set()
+
+
+def test_each_member_asks_once_and_restarts_are_rate_limited() -> None:
+    mesh = Mesh()
+    assert mesh.restarts_after(OTHERS[0], RELAYED_IS_SILENT) == {RELAYS.relay}
+    assert mesh.restarts_after(OTHERS[1], RELAYED_IS_SILENT) == set()
+    mesh.run(RESTART_INTERVAL)
+    assert mesh.restarts_after(OTHERS[0], RELAYED_IS_SILENT) == set()
+    assert mesh.restarts_after(OTHERS[2], RELAYED_IS_SILENT) == {RELAYS.relay}

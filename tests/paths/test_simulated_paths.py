@@ -1,0 +1,110 @@
+"""Paths in the simulated world, in situations where the Device actor and the Paths actor have to work together."""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import pytest
+
+from scenarios.planned_runs import Run
+from scenarios.run import play
+from scenarios.script.files import library
+from scenarios.script.reading import read
+from scenarios.simulated.internet import UDP_TEST_PORT
+from smeg.device.relays import Relays
+from tests.paths.random_networks import started_stage
+
+STEP = 0.2
+"""seconds between two pings."""
+
+
+def talk(stage, pairs: list[tuple[str, str]], seconds: float) -> list[tuple[str, str]]:
+    """Ping for so many seconds. Returns the pairs whose last ping was lost."""
+    for _ in range(round(seconds / STEP)):
+        stage.ping_pairs(pairs)
+        stage.run(STEP)
+    return [pair for pair, path in zip(pairs, stage.ping_pairs(pairs), strict=True) if not path.arrived]
+
+
+@pytest.mark.parametrize(("seed", "talked_for"), list(enumerate([0.0, 0.0, 0.2, 0.6, 1.0, 5.0])))
+def test_a_client_is_reached_a_second_after_the_death_of_its_relay_is_known(seed: int, talked_for: float) -> None:
+    """`talked_for`: seconds from the first packets until the death. With 0, the first handshakes are lost."""
+    stage = started_stage({"open": 5, "home": 2, "phone": 2}, seed)
+    relay = stage.relay("phone-1")
+    living = [host for host in stage.hosts if host != relay]
+    # Odd seeds have packets in one direction only. So the client learns nothing from its own packets.
+    pairs = [(host, "phone-1") for host in living if host != "phone-1"]
+    pairs += [] if seed % 2 else [(client, host) for host, client in pairs]
+    if talked_for:
+        talk(stage, pairs, talked_for)
+    stage.hosts[relay].lose_power()
+    died_at = stage.now
+    while not all(relay in stage.seen(host, "demo").silent for host in living):
+        assert stage.now < died_at + 5.0
+        talk(stage, pairs, STEP)
+    assert talk(stage, pairs, 1.0) == []
+    # A relay would take that port for the client's endpoint, and drop what comes from the right one.
+    assert UDP_TEST_PORT not in {port for _, port, _ in stage.internet.sites["phone-1"].nat.ports}
+
+
+@pytest.mark.parametrize(
+    ("blocked", "towards", "sender"),
+    [
+        ("relay", "everybody", "relay"),
+        ("relay", "everybody", "third"),
+        ("relay", "client", "relay"),
+        ("relay", "client", "third"),
+        ("spare", "client", "spare"),
+    ],
+)
+def test_an_idle_client_is_reached_again_when_one_of_its_relays_loses_udp(
+    blocked: str, towards: str, sender: str
+) -> None:
+    stage = started_stage({"open": 4, "home": 1}, seed=1)
+    client = stage.hosts["home-1"]
+    (members,) = (view.members for view in client.mesh_views.values())
+    relays = Relays(members, frozenset()).of(members[client.key])
+    names = {host.key: name for name, host in stage.hosts.items()}
+    hosts = {"relay": names[relays.relay], "spare": names[relays.spare], "client": "home-1"}
+    hosts["third"] = min(stage.hosts.keys() - hosts.values())
+    others = stage.hosts.keys() - {hosts[blocked]} if towards == "everybody" else [hosts[towards]]
+    stage.internet.blocked |= {frozenset((hosts[blocked], other)) for other in others}
+    pairs = [(hosts[sender], "home-1")]
+    assert talk(stage, pairs, 0.0) == pairs
+    assert talk(stage, pairs, 12.0) == []
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_peer_with_only_ipv6_reaches_a_new_client_with_only_ipv4_without_a_timeout(seed: int) -> None:
+    """With two peers, the one with IPv6 is chosen as the client's relay or as its spare."""
+    stage = started_stage({"open": 1, "new": 1, "home": 1}, seed)
+    stage.hosts["home-1"].lose_power()
+    stage.hosts["new-1"].lose_power()
+    stage.hosts["new-1"].begin()
+    stage.run(0.1)
+    stage.hosts["home-1"].begin()
+    stage.run(1.5)
+    assert talk(stage, [("new-1", "home-1")], 0.0) == []
+
+
+def test_a_failed_direct_path_causes_no_test_of_udp_from_another_port() -> None:
+    """Otherwise the relay would send its packets to that port until a packet came from the right one again."""
+    stage = started_stage({"open": 1, "phone": 1, "walled": 1}, seed=0)
+    pairs = list(permutations(stage.hosts, 2))
+    for _ in range(60):
+        stage.run(1.0)
+        stage.ping_pairs(pairs)
+    phone, walled = stage.internet.sites["phone-1"], stage.internet.sites["walled-1"]
+    assert stage.path("phone-1", "walled-1") == "relay"
+    tried = {to.host for _, to in walled.firewall.last_packet_at}
+    assert phone.nat.outside in tried, "there was an attempt"
+    assert UDP_TEST_PORT not in {port for port, _ in walled.firewall.last_packet_at}
+    assert UDP_TEST_PORT not in {port for _, port, _ in phone.nat.ports}
+
+
+def test_two_peers_end_on_their_direct_path_although_a_packet_comes_between_their_moves() -> None:
+    """WireGuard answers to where the last packet came from, so a late packet can draw a tunnel back to its relay. With
+    this size and seed, the packet comes in the 80 ms between the moves of the two ends."""
+    script, _ = read(next(path for path in library() if path.stem == "peers-lose-each-other"))
+    done, _ = play(Run(script, nodes=20, seed=1, world="simulated"), quiet=True)
+    assert [verdict.what for verdict in done.verdicts if not verdict.held] == []
