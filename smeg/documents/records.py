@@ -35,7 +35,7 @@ MAX_NAMESAKES = 8
 """members in `Record.earlier_holders`."""
 MAX_ADMITTED = 4000
 """The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
-MAX_REASON = 16
+MAX_CLIENT_REASON = 16
 """bytes of `Record.client`."""
 MAX_PARTS = 16
 """lists of confirmed members that an admin keeps, and documents of one admin change."""
@@ -268,7 +268,7 @@ def read_record(document: Document, fields: Fields | None = None) -> Record:
         floor=fields.integer("floor", 0, MAX_COUNTER, default=0),
         profile=_profile(fields),
         protocol=fields.integer("protocol", 1, MAX_VERSION, default=1),
-        client=fields.text("client", MAX_REASON, default=""),
+        client=fields.text("client", MAX_CLIENT_REASON, default=""),
         earlier_holders=fields.node_keys("namesakes", MAX_NAMESAKES),
         presence_report=presence_report_in(fields.unchecked("attendance")),
         relays=fields.integer("relays", 0, 1, default=1) == 1,

@@ -108,7 +108,7 @@ class Chain(CertificateStore):
             raise MissingDocuments(frozenset(missing))
 
     def verify_admin(self, digest: bytes, attached: Mapping[bytes, Certificate]) -> AdminCertificate:
-        """Verify and store the admin certificate with this hash. Raises the same errors as `establish`."""
+        """Verify and store the admin certificate with this hash. Raises `RemoteError`."""
         certificate = self.issuers.get(digest) or attached.get(digest)
         if certificate is None and digest not in self:
             raise MissingDocuments(frozenset({digest}))
@@ -119,7 +119,7 @@ class Chain(CertificateStore):
         return certificate
 
     def verify_invite(self, invite: InviteCertificate, attached: Mapping[bytes, Certificate]) -> None:
-        """Verify and store an invitation, whether or not a node has used it. Raises the same errors as `establish`."""
+        """Verify and store an invitation, whether or not a node has used it. Raises `RemoteError`."""
         if invite.document.hash not in self.issuers:
             self.verify_admin(invite.issuer, attached)
             self._verify_and_store(invite)

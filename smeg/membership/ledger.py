@@ -1,6 +1,6 @@
 """The ledger: all signed documents of a mesh that this node has accepted, and the checks that they have to pass.
 
-`Ledger.take` handles the documents of one message, whether they come from this node, from the disk or by gossip:
+The ledger handles the documents of one message together, whether they come from this node, from the disk or by gossip:
 
 1. Each document is parsed, and has to name this mesh (`smeg/documents/verifier.py`).
 2. Its signature is checked, and the signer's certificates have to lead to the mesh's root key. `chain.py` verifies and

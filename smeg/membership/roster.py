@@ -1,6 +1,6 @@
 """The roster: which nodes are members of a mesh, and why the others are not.
 
-`Roster.verdict` has the rules, in order. `Ledger.take` calls `update` with the nodes whose documents have changed, and
+`Roster.verdict` has the rules, in order. The ledger calls `update` with the nodes whose documents have changed, and
 the Membership core announces `members` whenever `version` has grown. Three files answer questions for the verdict:
 
 - `removals.py`: whether a node is out because another node was evicted, an invitation has ended, or an admin was
