@@ -7,7 +7,7 @@ saved, published and answered. After that, each behaviour can be read alone.
 |---|---|
 | a change is saved, published and answered | `saving` |
 | the table of commands; their arguments | `requests`, `arguments` |
-| entering the mesh, and the list of behaviours; the states | `core`, `progress` |
+| entering the mesh; the states; the list of behaviours | `core`, `progress`, `behaviours` |
 | the shared state: members, admin keys, configuration | `context`, `directory`, `authority`, `settings` |
 | when this node's documents are signed again; a second daemon with the same keys | `publishing` |
 | signing the record and the annexes; reading them from the disk | `record`, `annexes`, `remembered` |

@@ -29,7 +29,7 @@ MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
 
 
-def list_admins(context: MeshContext, arguments: Arguments) -> Change:
+def list_admins(context: MeshContext) -> Change:
     directory, rows = context.directory, []
     for admin in _newest_certificates(directory):
         holder = directory.holder(admin)
@@ -170,14 +170,11 @@ def use_root_key(context: MeshContext, arguments: Arguments) -> Change:
     root, stored = _key_in(arguments), context.saving.stored
     if node_key(root) != stored.root:
         raise LocalError("wrong-root", f"this is not the root key of {stored.name}", "give the file of that mesh")
-    return _set_root_key(context, root)
+    return set_root_key(context, root)
 
 
-def forget_root_key(context: MeshContext, arguments: Arguments) -> Change:
-    return _set_root_key(context, None)
-
-
-def _set_root_key(context: MeshContext, root: Secret | None) -> Change:
+def set_root_key(context: MeshContext, root: Secret | None) -> Change:
+    """Save the root key on this node. None deletes it."""
     stored = context.saving.stored
     if root == stored.root_seed:
         return Change(answer={"mesh": stored.name, "already": True})

@@ -43,7 +43,7 @@ class MeshContext:
 
 
 class Behaviour:
-    """Something that this node does without being asked. `core.Mesh` has the list of all behaviours."""
+    """Something that this node does without being asked. `behaviours` lists them all."""
 
     def update(self, message: Message, now: float) -> None:
         """Called for each snapshot from another actor, also before this node is a member. The directory has it

@@ -18,29 +18,18 @@ from smeg.documents.records import CertifiedNode
 from smeg.documents.tokens import Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.local.confirming import Confirming
-from smeg.local.contacts import Introduction, StoredContacts
-from smeg.local.context import Behaviour, MeshContext
-from smeg.local.history_lists import HistoryLists
-from smeg.local.invitations import TokenExpiry
+from smeg.local.behaviours import Behaviours
+from smeg.local.contacts import Introduction
+from smeg.local.context import MeshContext
 from smeg.local.joining import Joining, JoinKeys, JoinResult
-from smeg.local.leaving import Leaving
-from smeg.local.membership_alarms import MembershipAlarms
-from smeg.local.mesh_rules import MeshRules
-from smeg.local.own_certificate import OwnCertificate
-from smeg.local.own_role import OwnRole
-from smeg.local.presence_reports import PresenceReporter
 from smeg.local.progress import State
 from smeg.local.record import OwnRecordWriter
-from smeg.local.rekeying import Rekeying
 from smeg.local.relay import OwnRelay
 from smeg.local.remembered import about, remember
-from smeg.local.renewing import Renewing
 from smeg.local.requests import Requests
 from smeg.local.restored import Restored
 from smeg.local.saving import Change
 from smeg.local.settings import Keys, MeshSettings, Origin
-from smeg.local.static_client_host import StaticClientHost
 from smeg.model.stored import StoredMesh
 from smeg.moved import departed
 from smeg.schedule import Schedule, Scheduled
@@ -79,44 +68,11 @@ class Mesh(Scheduled):
         """The results of the first dial that arrived before the device was ready."""
         self._activate_at = 0.0
 
-        self._alarms = MembershipAlarms(context)
-        self._contacts = StoredContacts(context)
         self._introduction = Introduction(context.directory.own)
-        self._leaving = Leaving(context)
-        self._presence = PresenceReporter(context)
-        self._rekeying = Rekeying(context)
         self._relay = OwnRelay(context.directory.own)
-        self._renewing = Renewing(context)
         self._restored = Restored(context)
-        self._role = OwnRole(context, settings)
-        self._static_clients = StaticClientHost(context)
-        rules = MeshRules(context)
-        self._behaviours: tuple[Behaviour, ...] = (
-            self._renewing,
-            OwnCertificate(context, self._role, self._rekeying),
-            self._rekeying,
-            self._alarms,
-            Confirming(context),
-            TokenExpiry(context),
-            HistoryLists(context),
-            rules,
-            self._static_clients,
-            self._contacts,
-            self._presence,
-            self._role,
-        )
-        """They act in this order while the node is active."""
-        self._requests = Requests(
-            context,
-            alarms=self._alarms,
-            contacts=self._contacts,
-            leave=self._leaving,
-            rekeying=self._rekeying,
-            renewing=self._renewing,
-            role=self._role,
-            rules=rules,
-            static_clients=self._static_clients,
-        )
+        self._behaviours = Behaviours(context, settings)
+        self._requests = Requests(self._behaviours)
 
     def begin(self, now: float) -> list[Message]:
         if self._token is None or not self._token.contacts:
@@ -142,7 +98,7 @@ class Mesh(Scheduled):
             case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._joining is not None:
                 self._joining.link_changed(message, now)
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():
-                return self._role.handle_dial_back(message, now)
+                return self._behaviours.role.handle_dial_back(message, now)
             case _, m.Saved():
                 return self._saving.saved(message.ticket, now)
             case _, m.SaveFailed():
@@ -163,17 +119,17 @@ class Mesh(Scheduled):
         self._relay.update(message)
         self._restored.update(message, now)
         self._publishing.update(message, now)
-        for behaviour in self._behaviours:
+        for behaviour in self._behaviours.in_order:
             behaviour.update(message, now)
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
-        if self._alarms.removed and self._progress.is_member:
-            return self._end(self._alarms.why_removed())
+        if self._behaviours.alarms.removed and self._progress.is_member:
+            return self._end(self._behaviours.alarms.why_removed())
         if not self._context.directory.is_alone():
             self._introduction.members_changed(message.members, self._saving.stored.contacts)
             if self._progress.state is State.SETTLING:
                 self._activate_at = now
-        return self._alarms.report_verdict()
+        return self._behaviours.alarms.report_verdict()
 
     def act(self, schedule: Schedule) -> list[Message]:
         progress = self._progress
@@ -182,11 +138,12 @@ class Mesh(Scheduled):
         if progress.state is State.OVER:
             return out
         if progress.active:
-            for behaviour in self._behaviours:
+            for behaviour in self._behaviours.in_order:
                 out += behaviour.act(schedule)
+        # A member publishes its documents even while it still waits for the other members' records.
         if progress.is_member:
             out += self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
-            self._role.update_record()
+            self._behaviours.role.update_record()
             self._relay.update_record(self._publishing.writer, schedule)
             out += self._publishing.act(schedule)
         return out + self._saving.act(schedule)
@@ -200,7 +157,7 @@ class Mesh(Scheduled):
                 return self._continue_joining(self._joining, schedule)
             case State.SETTLING if not self._restored.is_waiting(schedule) and schedule.is_due(self._activate_at):
                 return self._activate()
-            case State.LEAVING if self._leaving.is_over(schedule):
+            case State.LEAVING if self._behaviours.leaving.is_over(schedule):
                 return self._end(None)
         return []
 
@@ -221,15 +178,15 @@ class Mesh(Scheduled):
         """Continue with the certificates on disk: this node has created the mesh, or was a member before."""
         context = self._context
         on_disk = remember(self._saving.stored, context.directory.own, context.verifier)
-        self._alarms.has_left = on_disk.left
-        self._role.resume(on_disk.record)
+        self._behaviours.alarms.has_left = on_disk.left
+        self._behaviours.role.resume(on_disk.record)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)
         elif self._origin is Origin.RESUMED:
             writer.resume_without_record(context.random)
         self._publishing.begin(writer, on_disk.annexes, now)
-        self._renewing.resume(on_disk.annexes)
+        self._behaviours.renewing.resume(on_disk.annexes)
         self._restored.begin(now)
         return self._save_first_record(now)
 
@@ -237,7 +194,7 @@ class Mesh(Scheduled):
         context = self._context
         self._progress.enter(State.JOINING)
         keys = JoinKeys(context.directory.own, self._saving.stored.wireguard, context.keys.curve)
-        grant = self._role.wanted_grant(token.invite.grant)
+        grant = self._behaviours.role.wanted_grant(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
         wall = plausible_time(context.wall(), token.invite.serial, token.invite.deadline)
         self._joining = Joining(token, keys, grant, context.verifier, now, wall)
@@ -263,14 +220,14 @@ class Mesh(Scheduled):
         return self._save_first_record(now, result.rules)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
-        wanted = replace(self._role.record_contents(certified.role), profile=self._saving.stored.profile)
+        wanted = replace(self._behaviours.role.record_contents(certified.role), profile=self._saving.stored.profile)
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
         """Save the mesh's files, this node's certificates and record, and the documents with the mesh's rules."""
         self._progress.enter(State.SAVING)
-        self._presence.begin(now)
-        self._role.update_record()
+        self._behaviours.presence.begin(now)
+        self._behaviours.role.update_record()
         writer, stored = self._publishing.writer, self._saving.stored
         record_on_disk = writer.record
         if record_on_disk is None or not self._publishing.paused:
@@ -287,7 +244,7 @@ class Mesh(Scheduled):
         self._saving.commit(
             Change(files=stored, documents=documents, retry=retry, on_saved=self._first_record_saved, on_failed=failed)
         )
-        return self._contacts.report_code_endpoints()
+        return self._behaviours.contacts.report_code_endpoints()
 
     def _first_record_saved(self, now: float) -> list[Message]:
         self._progress.enter(State.SETTLING)
@@ -297,17 +254,17 @@ class Mesh(Scheduled):
         if self._context.directory.is_alone():
             self._introduction.begin(now, just_joined=self._origin is Origin.JOINED)
         out: list[Message] = [m.Countersign(self._context.mesh, self._publishing.record.credential)]
-        if self._alarms.removed and self._origin is Origin.RESUMED:
-            out += self._end(self._alarms.why_removed())
+        if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
+            out += self._end(self._behaviours.alarms.why_removed())
         return out
 
     def _activate(self) -> list[Message]:
         self._progress.enter(State.ACTIVE)
         self._restored.finish()
-        self._rekeying.publish_request()
+        self._behaviours.rekeying.publish_request()
         stored = self._saving.stored
         started = m.MeshStarted(stored.id, stored.name, str(self._publishing.address), stored.interface)
-        return [started, m.Admitted(stored.id, stored.admission), *self._static_clients.announce()]
+        return [started, m.Admitted(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:
         if self._progress.state is State.OVER:

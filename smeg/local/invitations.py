@@ -49,7 +49,7 @@ def invite(context: MeshContext, arguments: Arguments) -> Change:
     return Change(documents=documents, answer={"token": token.reveal().decode()})
 
 
-def list_tokens(context: MeshContext, arguments: Arguments) -> Change:
+def list_tokens(context: MeshContext) -> Change:
     """Answer with all known tokens, the oldest first."""
     directory = context.directory
     users, all_users, invites = _current_users(directory), directory.users_by_invite(), _invites(directory)

@@ -298,12 +298,7 @@ class Joining:
 
 
 def join_again(
-    context: MeshContext,
-    role: OwnRole,
-    alarms: MembershipAlarms,
-    contacts: StoredContacts,
-    request: m.Request,
-    now: float,
+    context: MeshContext, role: OwnRole, alarms: MembershipAlarms, contacts: StoredContacts, request: m.Request
 ) -> list[Message]:
     """Use a token of a mesh that this node is already in. If all members have new addresses, the token says where
     one of them is now."""

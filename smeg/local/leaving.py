@@ -32,7 +32,7 @@ class Leaving:
         self._context = context
         self._over_at: float | None = None
 
-    def leave(self, arguments: Arguments) -> Change:
+    def leave(self) -> Change:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
         context = self._context
         context.progress.enter(State.LEAVING)

@@ -43,15 +43,15 @@ class MeshRules(Behaviour):
         if isinstance(message, m.RulesEnforced):
             self._annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
 
-    def confirm(self, arguments: Arguments) -> Change:
+    def confirm(self) -> Change:
         self._check_on_trial()
         return self._sign(replace(rules_of(self._current()), until=0))
 
-    def undo(self, arguments: Arguments) -> Change:
+    def undo(self) -> Change:
         self._check_on_trial()
         return self._sign(self._former())
 
-    def remove(self, arguments: Arguments) -> Change:
+    def remove(self) -> Change:
         self._check_no_trial()
         return self._sign(NO_RULES)
 

@@ -23,7 +23,7 @@ COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
 
 
 def change_profile(context: MeshContext, command: str, arguments: Arguments) -> Change:
-    """Carry out one of `COMMANDS`."""
+    """Carry out one of the commands in `revised`."""
     publishing, stored = context.publishing, context.saving.stored
     profile = revised(stored.profile, command, arguments)
     if profile == stored.profile:
@@ -59,7 +59,7 @@ def _check_alias_is_free(directory: MemberDirectory, alias: str) -> None:
 
 
 def revised(profile: NodeProfile, command: str, arguments: Arguments) -> NodeProfile:
-    """The profile after one of `COMMANDS`. Raises `LocalError`: `bad-argument`, `unknown-service`."""
+    """The profile after a command. Raises `LocalError`: `bad-argument`, `unknown-service`."""
     try:
         match command, arguments:
             case "put-alias", {"alias": str(alias)}:

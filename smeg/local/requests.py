@@ -1,30 +1,52 @@
 """The commands that a user can give to this node in one mesh, and the function that carries out each.
 
-A function takes the arguments and returns a `Change`, which `saving` writes, publishes and answers. If the command
-cannot be carried out, the function raises `LocalError`.
+A function returns a `Change`, which `saving` writes, publishes and answers. If the command cannot be carried out, the
+function raises `LocalError`.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Mapping
-from functools import partial
 
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError
-from smeg.local import admins, evicting, granting, invitations, ipv4_setting, leaving, own_role, profile_commands
+from smeg.local import admins, evicting, granting, invitations, ipv4_setting, leaving
 from smeg.local.arguments import Arguments
-from smeg.local.contacts import StoredContacts
-from smeg.local.context import MeshContext
+from smeg.local.behaviours import Behaviours
 from smeg.local.joining import join_again
-from smeg.local.membership_alarms import MembershipAlarms
-from smeg.local.mesh_rules import MeshRules
-from smeg.local.rekeying import Rekeying
-from smeg.local.renewing import Renewing
+from smeg.local.profile_commands import change_profile
 from smeg.local.saving import Change
-from smeg.local.static_client_host import StaticClientHost
 
+CHANGES: Mapping[str, Callable[[Behaviours, Arguments], Change]] = {
+    "invite": lambda node, arguments: invitations.invite(node.context, arguments),
+    "list-tokens": lambda node, arguments: invitations.list_tokens(node.context),
+    "cancel-token": lambda node, arguments: invitations.cancel_token(node.context, arguments),
+    "evict": lambda node, arguments: evicting.evict(node.context, arguments),
+    "grant": lambda node, arguments: granting.grant(node.context, node.renewing, arguments),
+    "admin-list": lambda node, arguments: admins.list_admins(node.context),
+    "admin-add": lambda node, arguments: admins.add_admin(node.context, arguments),
+    "admin-remove": lambda node, arguments: admins.remove_admin(node.context, arguments),
+    "root-use": lambda node, arguments: admins.use_root_key(node.context, arguments),
+    "root-forget": lambda node, arguments: admins.set_root_key(node.context, None),
+    "rules-apply": lambda node, arguments: node.rules.apply(arguments),
+    "rules-confirm": lambda node, arguments: node.rules.confirm(),
+    "rules-undo": lambda node, arguments: node.rules.undo(),
+    "rules-remove": lambda node, arguments: node.rules.remove(),
+    "set-ipv4": lambda node, arguments: ipv4_setting.set_ipv4(node.context, arguments),
+    "put-alias": lambda node, arguments: change_profile(node.context, "put-alias", arguments),
+    "put-description": lambda node, arguments: change_profile(node.context, "put-description", arguments),
+    "set-service": lambda node, arguments: change_profile(node.context, "set-service", arguments),
+    "delete-service": lambda node, arguments: change_profile(node.context, "delete-service", arguments),
+    "add-static": lambda node, arguments: node.static_clients.add(arguments),
+    "delete-static": lambda node, arguments: node.static_clients.delete(arguments),
+    "rotate-key": lambda node, arguments: node.rekeying.rotate_key(arguments),
+    "parting": lambda node, arguments: leaving.list_losses(node.context, arguments),
+    "leave-mesh": lambda node, arguments: node.leaving.leave(),
+}
+COMMANDS = frozenset({*CHANGES, "test-ports"})
+"""The commands that the Node actor passes on to a mesh. It passes `join-mesh` on only if this node is in that mesh."""
 MAX_WAITING = 256
 """requests that wait while the mesh's files are being written."""
 
@@ -32,49 +54,10 @@ MAX_WAITING = 256
 class Requests:
     """Carries out the requests of users in the order of their arrival."""
 
-    def __init__(
-        self,
-        context: MeshContext,
-        *,
-        alarms: MembershipAlarms,
-        contacts: StoredContacts,
-        leave: leaving.Leaving,
-        rekeying: Rekeying,
-        renewing: Renewing,
-        role: own_role.OwnRole,
-        rules: MeshRules,
-        static_clients: StaticClientHost,
-    ) -> None:
-        self._context = context
+    def __init__(self, behaviours: Behaviours) -> None:
+        self._behaviours = behaviours
+        self._context = behaviours.context
         self._waiting: deque[m.Request] = deque()
-        self._commands: Mapping[str, Callable[[Arguments], Change]] = {
-            "invite": partial(invitations.invite, context),
-            "list-tokens": partial(invitations.list_tokens, context),
-            "cancel-token": partial(invitations.cancel_token, context),
-            "evict": partial(evicting.evict, context),
-            "grant": partial(granting.grant, context, renewing),
-            "admin-list": partial(admins.list_admins, context),
-            "admin-add": partial(admins.add_admin, context),
-            "admin-remove": partial(admins.remove_admin, context),
-            "root-use": partial(admins.use_root_key, context),
-            "root-forget": partial(admins.forget_root_key, context),
-            "rules-apply": rules.apply,
-            "rules-confirm": rules.confirm,
-            "rules-undo": rules.undo,
-            "rules-remove": rules.remove,
-            "set-ipv4": partial(ipv4_setting.set_ipv4, context),
-            "add-static": static_clients.add,
-            "delete-static": static_clients.delete,
-            "rotate-key": rekeying.rotate_key,
-            "parting": partial(leaving.list_losses, context),
-            "leave-mesh": leave.leave,
-            **{name: partial(profile_commands.change_profile, context, name) for name in profile_commands.COMMANDS},
-        }
-        self._network_commands: Mapping[str, Callable[[m.Request, float], list[Message]]] = {
-            "join-mesh": partial(join_again, context, role, alarms, contacts),
-            "test-ports": role.test_ports,
-        }
-        """These commands talk to other members. They return the messages to send, and reply by themselves."""
 
     def add(self, request: m.Request) -> list[Message]:
         if len(self._waiting) >= MAX_WAITING:
@@ -99,9 +82,13 @@ class Requests:
         progress, saving = self._context.progress, self._context.saving
         if not progress.active:
             raise LocalError("mesh-not-ready", f"{saving.stored.name} is {progress.state.value}", "try again soon")
-        if request.command in self._network_commands:
-            return self._network_commands[request.command](request, now)
-        if request.command not in self._commands:
+        node = self._behaviours
+        # These two commands talk to other members, and send their own replies.
+        if request.command == "test-ports":
+            return node.role.test_ports(request, now)
+        if request.command == "join-mesh":
+            return join_again(node.context, node.role, node.alarms, node.contacts, request)
+        if request.command not in CHANGES:
             raise LocalError("unknown-command", f"a mesh does not know the command {request.command!r}")
-        saving.commit(self._commands[request.command](request.arguments), request.ticket)
+        saving.commit(CHANGES[request.command](node, request.arguments), request.ticket)
         return []

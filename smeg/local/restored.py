@@ -62,11 +62,8 @@ class Restored:
                 self._replicated_record = own.record if own is not None else None
             case m.AnnexesChanged():
                 self._replicated_annexes = message.annexes.get(self._node, {})
-        if (
-            self._publishing.paused
-            and self._progress.is_member
-            and before != (self._replicated_record, self._replicated_annexes)
-        ):
+        has_news = self._publishing.paused and before != (self._replicated_record, self._replicated_annexes)
+        if has_news and self._progress.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_NEWS)
 
     def why_replaced(self) -> Problem | None:

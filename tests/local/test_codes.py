@@ -44,6 +44,7 @@ def test_there_are_as_many_words_as_the_documentation_says() -> None:
     assert not set(FIRST) & set(SECOND)
 
 
+@QUICK
 @given(codes)
 def test_a_code_is_read_as_it_is_written(code: Code) -> None:
     assert is_code(str(code))
@@ -148,6 +149,7 @@ def test_a_code_becomes_its_token_and_other_words_become_nothing() -> None:
             stranger.decrypt(inviter.encrypt(b"the token"))
 
 
+@QUICK
 @given(st.binary(max_size=60).filter(lambda noise: len(noise) != MESSAGE_BYTES))
 @example(b"AP\x17i")
 def test_a_malformed_exchange_message_is_refused(noise: bytes) -> None:

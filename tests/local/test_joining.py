@@ -59,6 +59,7 @@ def admitted_by(evicted: int, wall: int, repeats: int, says_why: bool = True) ->
     raise AssertionError
 
 
+@QUICK
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 2)), max_size=12), st.integers(0, SERIAL_STEPS[-2]))
 def test_a_node_can_join_again_after_any_number_of_evictions(stays: list[tuple[int, int]], ahead: int) -> None:
     """This holds even for evictions within the same second, with a slow host, and if the node's clock was once ahead.

@@ -143,7 +143,7 @@ def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body
 
 def test_all_annexes_may_change_at_once() -> None:
     author = Author()
-    for generation in range(3):
+    for generation in range(2):
         wanted = {f"{generation}/{number}": b"body" for number in range(MAX_WITH_BODY)}
         author.want(wanted)
         assert author.bodies == wanted

@@ -1,0 +1,50 @@
+"""The list of everything that this node does in a mesh without being asked."""
+
+from __future__ import annotations
+
+from smeg.local.confirming import Confirming
+from smeg.local.contacts import StoredContacts
+from smeg.local.context import Behaviour, MeshContext
+from smeg.local.history_lists import HistoryLists
+from smeg.local.invitations import TokenExpiry
+from smeg.local.leaving import Leaving
+from smeg.local.membership_alarms import MembershipAlarms
+from smeg.local.mesh_rules import MeshRules
+from smeg.local.own_certificate import OwnCertificate
+from smeg.local.own_role import OwnRole
+from smeg.local.presence_reports import PresenceReporter
+from smeg.local.rekeying import Rekeying
+from smeg.local.renewing import Renewing
+from smeg.local.settings import MeshSettings
+from smeg.local.static_client_host import StaticClientHost
+
+
+class Behaviours:
+    """The attributes are the behaviours that commands or `core.Mesh` call by name."""
+
+    def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
+        self.context = context
+        self.alarms = MembershipAlarms(context)
+        self.contacts = StoredContacts(context)
+        self.leaving = Leaving(context)
+        self.presence = PresenceReporter(context)
+        self.rekeying = Rekeying(context)
+        self.renewing = Renewing(context)
+        self.role = OwnRole(context, settings)
+        self.rules = MeshRules(context)
+        self.static_clients = StaticClientHost(context)
+        self.in_order: tuple[Behaviour, ...] = (
+            self.renewing,
+            OwnCertificate(context, self.role, self.rekeying),
+            self.rekeying,
+            self.alarms,
+            Confirming(context),
+            TokenExpiry(context),
+            HistoryLists(context),
+            self.rules,
+            self.static_clients,
+            self.contacts,
+            self.presence,
+            self.role,
+        )
+        """These get all snapshots, and act in this order while the node is active."""
