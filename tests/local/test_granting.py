@@ -19,7 +19,7 @@ from smeg.local.granting import changed_grant
 from smeg.local.renewing import LABEL, Renewing
 from smeg.schedule import Schedule
 from tests.builders import QUICK, MadeMesh, NodeLedger
-from tests.local.worlds import context_of, quick_mesh, refusal, started_world
+from tests.local.worlds import context_of, only_via, quick_mesh, refusal, started_world
 
 PREFIXES = st.builds(
     lambda number, length: IPv6Network((0x2001 << 112 | number << 96, 128)).supernet(new_prefix=length),
@@ -71,6 +71,7 @@ def test_a_member_gets_and_loses_rights_with_its_address_unchanged() -> None:
     admin.ask("grant", mesh="demo", node="host2", prefixes=["2001:db8::/32"], revoke=True)
     admin.ask("grant", mesh="demo", node="host2", role="client")
     assert world.run(10.0, lambda: may(other, "host2") == ("client", [], True))
+    assert other.dashboard.find("demo").table[peer.key].record.wireguard == (), "the same record drops the endpoints"
     assert next(row["address"] for row in peer.dashboard.members("demo")["members"] if row["self"]) == address
     assert other.members("demo")["host2"] == "alive"
     with pytest.raises(LocalError, match="not an admin"):
@@ -167,3 +168,18 @@ def test_an_eviction_spares_the_members_that_a_changed_member_had_admitted() -> 
     world.run(10.0)
     left = {first.name, admitted.name, changed.name}
     assert all(set(host.members("demo")) == left for host in (first, admitted, changed))
+
+
+def test_a_new_certificate_does_not_save_a_member_from_the_eviction_of_its_admitter() -> None:
+    world = started_world(5, 3)
+    admin, admitter, admitted = world.hosts
+    admin.ask("new-mesh", name="demo")
+    token = admin.ask("invite", mesh="demo", uses=2)["token"]
+    admitter.ask("join-mesh", token=token)
+    admitted.ask("join-mesh", token=only_via(admitter, token))
+    assert world.run(10.0, lambda: admitted.name in admin.members("demo"))
+    admin.ask("grant", mesh="demo", node=admitted.name, exit=True)
+    assert world.run(10.0, lambda: may(admin, admitted.name)[2])
+    answer = admin.ask("evict", mesh="demo", node=admitter.name)
+    assert [(row["name"], row["stays"]) for row in answer["guests"]] == [(admitted.name, False)]
+    assert world.run(10.0, lambda: set(admin.members("demo")) == {admin.name})

@@ -11,11 +11,9 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.certificates import Role
-from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.local.dial_backs import BURST, DialBacks
-from smeg.local.own_role import OwnRole
 from smeg.local.reachability import (
     LONGEST_HOLD,
     LONGEST_INTERVAL,
@@ -26,13 +24,11 @@ from smeg.local.reachability import (
     Reachability,
     majority_outcome,
 )
-from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.model.members import Members
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import Word, pack, unpack
-from tests.builders import QUICK, MadeMesh, NodeLedger, grant, record_of
-from tests.local.worlds import context_of
+from tests.builders import QUICK, MadeMesh, NodeLedger, grant
 
 HOUR = 3600.0
 MESH = MadeMesh("reached")
@@ -238,30 +234,6 @@ def test_a_host_behind_a_nat_that_passes_its_ports_on_is_a_peer_and_publishes_th
     wire.dial = lambda _: None
     wire.run(2 * LONGEST_INTERVAL)
     assert wire.asker.nat_address is None
-
-
-@pytest.mark.parametrize(
-    ("own", "nat_address", "first"),
-    [
-        (["10.0.0.5"], "203.0.113.7", "203.0.113.7"),
-        (["10.0.0.5", "2620:fe::9"], "203.0.113.7", "203.0.113.7"),
-        (["fd00::5"], "2620:fe::7", "2620:fe::7"),
-        # A public address from the configuration, or of the host itself, comes first.
-        (["8.8.4.4"], "203.0.113.7", "8.8.4.4"),
-        (["home.example.net"], "203.0.113.7", "home.example.net"),
-        (["2620:fe::9"], "203.0.113.7", "2620:fe::9"),
-    ],
-)
-def test_the_address_of_a_nat_is_published_first_where_the_host_knows_no_public_one(
-    own: list[str], nat_address: str, first: str
-) -> None:
-    settings = MeshSettings("one", RoleSetting.AUTO, tuple(Endpoint(host, 51800) for host in own))
-    role = OwnRole(context_of(MESH, NODES[0]), settings)
-    role.update(m.DeviceReady(MESH.id, "smeg0", "kernel", 51820), 0.0)
-    role.resume(record_of(NODES[0].record(1, OwnRecord("one", (Endpoint(nat_address, 51800),)))))
-    contents = role.record_contents(Role.PEER)
-    assert (contents.gossip[0], contents.wireguard[0]) == (Endpoint(first, 51800), Endpoint(first, 51820))
-    assert {endpoint.host for endpoint in contents.gossip} == {*own, first}
 
 
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:

@@ -9,12 +9,16 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import node_key
 from smeg.errors import LocalError, Problem
+from smeg.local.behaviours import Behaviours
+from smeg.local.progress import State
+from smeg.local.requests import Requests
 from smeg.local.saving import RETRY_AFTER, Change, Saving
+from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule
 from tests.builders import MadeMesh
-from tests.local.worlds import quick_mesh, refusal
+from tests.local.worlds import context_of, quick_mesh
 
 MESH = MadeMesh("kept")
 OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
@@ -70,21 +74,40 @@ def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately
     saving.check_written()
 
 
-def test_simultaneous_commands_all_take_effect_and_a_failed_one_leaves_no_trace() -> None:
+def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undone() -> None:
+    context = context_of(MESH, OWN, root_seed=MESH.root)
+    context.progress.state = State.ACTIVE
+    requests, saving = Requests(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))), context.saving
+    for ticket in (7, 8):
+        requests.add(m.Request(ticket, "root-forget", {}))
+    requests.run_waiting(0.0)
+    assert [type(message) for message in saving.act(Schedule(0.0))] == [m.SaveMesh]
+    assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
+    requests.run_waiting(0.0)
+    (second,) = saving.act(Schedule(0.0))
+    assert second.forget_root
+    assert saving.saved(2, 0.0) == [m.Reply(8, {"mesh": "home"})]
+
+
+def test_simultaneous_commands_all_take_effect_and_failed_ones_leave_no_trace() -> None:
     world = quick_mesh(1, 2)
     admin, other = world.hosts
+
+    def send_together(*commands: tuple[str, dict[str, object]]) -> None:
+        for number, (command, arguments) in enumerate(commands):
+            admin.console.tell(m.Request(1000 + number, command, {"mesh": "demo", **arguments}))
+        world.run(2.0)
+
     admin.disk.is_full = True
-    assert refusal(admin, "put-alias", alias="lost").code == "disk-full"
+    send_together(("put-alias", {"alias": "lost"}), ("put-description", {"description": "lost"}))
     admin.disk.is_full = False
-    commands = [
+    world.run(RETRY_AFTER)
+    send_together(
         ("put-description", {"description": "in the attic"}),
         ("set-service", {"service": {"name": "web", "port": 80}}),
         ("grant", {"node": "host2", "exit": True}),
         ("grant", {"node": "host2", "role": "client"}),
-    ]
-    for number, (command, arguments) in enumerate(commands):
-        admin.console.tell(m.Request(1000 + number, command, {"mesh": "demo", **arguments}))
-    world.run(5.0)
+    )
     members = other.dashboard.find("demo").table
     profile, grant = members[admin.key].record.profile, members[other.key].certified.grant
     assert (profile.alias, profile.description, len(profile.services)) == ("", "in the attic", 1)
