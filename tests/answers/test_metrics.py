@@ -170,7 +170,7 @@ def test_a_page_does_not_grow_with_the_mesh() -> None:
 
 
 def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
-    with daemon_factory() as make:
+    with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
         one = make(tmp_path / "one", metricsListen=0, dnsAddress="::1", dnsPort=0)
         two = make(tmp_path / "two")
         for node in (one, two):
@@ -196,13 +196,9 @@ def test_whole_daemons_serve_what_the_command_prints(tmp_path: Path) -> None:
         assert values(served, "smegmesh_message_bytes_total", kind="membership", direction="out")[0] > 0
         assert {name for name, _ in served} <= {name for family in FAMILIES for name in sampled(family)}
         assert "metrics" not in two.ask("status")
-
-
-def test_an_address_that_is_taken_is_a_problem_of_status(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as other, daemon_factory() as make:
-        node = make(tmp_path / "one", metricsListen=f"127.0.0.1:{other.getsockname()[1]}")
-        node.start()
-        wait_for("it is shown", lambda: node.problems() == ["metrics-unusable"], 10)
+        two.configure(metricsListen=other.getsockname()[1])
+        two.does("reload")
+        wait_for("a port that is in use is a problem", lambda: two.problems() == ["metrics-unusable"], 10)
 
 
 # The server.

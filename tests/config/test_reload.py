@@ -7,6 +7,7 @@ import json
 import os
 import re
 import signal
+import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import IPv6Network
@@ -14,6 +15,7 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,13 +25,14 @@ from actors.factory import ActorFactory
 from actors.reloading import outdated_actors
 from actors.virtual import VirtualRuntime
 from smeg import messages as m
+from smeg.cli.main import main
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.builders import QUICK
 from tests.config.test_config import ALL
-from tests.loopback import Daemon, daemon_factory, form_mesh
+from tests.loopback import PROGRAMS, Daemon, daemon_factory, form_mesh
 from tests.nodes import wait_for
 from tests.routing.routed_meshes import BRIDGE, PLAIN, Meshes
 
@@ -189,6 +192,22 @@ def test_a_reload_applies_keys_and_keeps_the_mesh(pair: tuple[Daemon, Daemon]) -
     actors = {actor["name"] for actor in one.ask("status")["actors"]}
     assert not {"dns", "metrics"} & actors
     assert all(actor["restarts"] == 0 for actor in one.ask("status")["actors"])
+
+
+def test_both_checks_and_a_reload_give_a_remark_on_an_unknown_mesh(pair: tuple[Daemon, Daemon], tmp_path: Path) -> None:
+    one, _ = pair
+    settings = "meshes:\n  homme: {acceptDefaults: true}\n"
+    file = tmp_path / "node.yaml"
+    file.write_text(f"runtimeDir: {one.socket.parent}\n{settings}")
+    remark = "node.yaml:3: meshes.homme: this node is in no mesh with this name or id (did you mean home?)"
+    checked = CliRunner().invoke(main, ["config", "check", str(file), "--socket", str(one.socket)])
+    assert checked.exit_code == 0
+    assert remark in checked.stderr
+    argv = [PROGRAMS / "smeg-node", "--check", "--config", file]
+    assert remark in subprocess.run(argv, capture_output=True, text=True, check=True).stderr
+    one.config.write_text(one.config.read_text() + settings)
+    one.does("reload")
+    assert "settings for a mesh that this node is not in" in one.log()
 
 
 def test_a_file_with_a_mistake_changes_nothing_and_is_a_problem_until_it_is_mended(pair: tuple[Daemon, Daemon]) -> None:

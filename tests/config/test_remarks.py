@@ -3,16 +3,10 @@ overridden, or show metrics to everybody."""
 
 from __future__ import annotations
 
-import subprocess
-from pathlib import Path
-
 import pytest
-from click.testing import CliRunner
 
-from smeg.cli.main import main
 from smeg.config.configuration import parse
 from smeg.config.remarks import remarks
-from tests.loopback import PROGRAMS, Daemon, daemon_factory
 
 ID = "eiehhxu3aihogwyahn6p5ix6y3k6jnfy"
 MESHES = {ID: "home", "z3fa4xodguhdlnwieuiirowpevefy7vh": "office"}
@@ -46,20 +40,3 @@ def test_a_role_that_metered_overrides_gets_a_remark() -> None:
     (note,) = remarks("metered: true\nrole: peer", "file", None)
     assert note == "file:2: role: has no effect, because a node with `metered: true` is a client"
     assert remarks("metered: true\nrole: client", "file", None) == []
-
-
-def test_the_command_the_daemon_and_a_reload_give_the_same_remark(tmp_path: Path) -> None:
-    with daemon_factory() as make:
-        daemon: Daemon = make(tmp_path / "d")
-        daemon.start()
-        daemon.ask("new-mesh", name="paris")
-        file = tmp_path / "node.yaml"
-        file.write_text(f"runtimeDir: {daemon.socket.parent}\nmeshes:\n  pariss: {{acceptDefaults: true}}\n")
-        remark = "node.yaml:3: meshes.pariss: this node is in no mesh with this name or id (did you mean paris?)"
-        checked = CliRunner().invoke(main, ["config", "check", str(file), "--socket", str(daemon.socket)])
-        assert (checked.exit_code, remark in checked.stderr) == (0, True)
-        argv = [PROGRAMS / "smeg-node", "--check", "--config", file]
-        assert remark in subprocess.run(argv, capture_output=True, text=True, check=True).stderr
-        daemon.config.write_text(f"{daemon.config.read_text()}{file.read_text().partition(chr(10))[2]}")
-        daemon.does("reload")
-        assert "settings for a mesh that this node is not in" in daemon.log()

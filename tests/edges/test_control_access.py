@@ -29,9 +29,12 @@ from pathlib import Path
 import zmq
 from smeg.edges.serving.control import call
 from smeg.errors import LocalError
-os.setuid(int(sys.argv[2]))
+user, command, primary_group, *other_groups = sys.argv[2:]
+os.setgroups([int(group) for group in other_groups])
+os.setgid(int(primary_group))
+os.setuid(int(user))
 try:
-    print("answered", call(Path(sys.argv[1]), "status", {}, 60))
+    print("answered", call(Path(sys.argv[1]), command, {}, 60))
 except LocalError as error:
     print(error.problem.code)
 """
@@ -70,15 +73,20 @@ def open_path() -> Iterator[Path]:
     shutil.rmtree(folder)
 
 
-def run_as(user: int, script: str, path: Path) -> str:
-    command = [sys.executable, "-c", script, str(path), str(user)]
+def run_as(user: int, script: str, path: Path, *arguments: object) -> str:
+    command = [sys.executable, "-c", script, str(path), str(user), *map(str, arguments)]
     return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=LONG, check=True).stdout.strip()
 
 
+def ask(path: Path, *groups: int, user: int = NOBODY, primary_group: int = NOBODY, command: str = "status") -> str:
+    """Send a command from a process that runs as this user, and in these groups."""
+    return run_as(user, ASK, path, command, primary_group, *groups)
+
+
 @as_root
-def test_another_user_cannot_enter_the_folder_and_is_told_so_at_once(open_path: Path) -> None:
+def test_another_user_cannot_enter_the_folder_and_gets_an_error_at_once(open_path: Path) -> None:
     with daemon(open_path):
-        assert run_as(NOBODY, ASK, open_path) == "no-permission"
+        assert ask(open_path) == "no-permission"
 
 
 @as_root
@@ -98,7 +106,7 @@ def test_root_may_ask_the_daemon_of_another_user(open_path: Path) -> None:
     os.chown(open_path.parent.parent, NOBODY, -1)
     with daemon(open_path, NOBODY) as process:
         assert call(open_path, "status", {}, LONG) == {"pid": process.pid}
-        assert run_as(NOBODY, ASK, open_path) == f"answered {{'pid': {process.pid}}}"
+        assert ask(open_path) == f"answered {{'pid': {process.pid}}}"
 
 
 @as_root
@@ -107,7 +115,7 @@ def test_a_socket_that_somebody_else_made_gets_no_token(open_path: Path) -> None
     with daemon(open_path, NOBODY):
         open_path.parent.chmod(0o755)
         open_path.chmod(0o777)
-        assert run_as(NOBODY - 1, ASK, open_path) == "no-permission"
+        assert ask(open_path, user=NOBODY - 1) == "no-permission"
 
 
 @as_root
@@ -117,38 +125,34 @@ def test_members_of_the_control_group_may_ask_and_others_still_not(open_path: Pa
         canned.answers["status"] = {"healthy": True}
         assert stat.S_IMODE(open_path.parent.stat().st_mode) == 0o710
         assert stat.S_IMODE(open_path.stat().st_mode) == 0o660
-        member = ASK.replace("os.setuid", f"os.setgroups([]); os.setgid({group.gr_gid}); os.setuid")
-        assert run_as(NOBODY, member, open_path) == "answered {'healthy': True}"
+        assert ask(open_path, primary_group=group.gr_gid) == "answered {'healthy': True}"
         # A service manager can put a process into a group although /etc/group does not list its user there.
-        member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
-        assert run_as(NOBODY, member, open_path) == "answered {'healthy': True}"
-        stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
-        assert run_as(NOBODY, stranger, open_path) == "no-permission"
+        assert ask(open_path, group.gr_gid) == "answered {'healthy': True}"
+        assert ask(open_path) == "no-permission"
         open_path.parent.chmod(0o711)
         open_path.chmod(0o666)
-        assert run_as(NOBODY, stranger, open_path) == "no-permission", "even where the files let everybody in"
+        assert ask(open_path) == "no-permission", "even where the files let everybody in"
 
 
 @as_root
 @pytest.mark.parametrize("control_group", ["", "games"])
-def test_members_of_another_group_may_only_look(open_path: Path, control_group: str) -> None:
+def test_viewers_have_read_only_access(open_path: Path, control_group: str) -> None:
     viewers = grp.getgrnam("users")
-    viewer = ASK.replace("os.setuid", f"os.setgroups([{viewers.gr_gid}]); os.setgid(65534); os.setuid")
     for _ in ("a new folder", "one that was left behind"):
         with canned_daemon(open_path, control_group, viewers.gr_name) as canned:
             canned.answers |= {"status": {"healthy": True}, "invite": {"token": "secret"}}
-            assert run_as(NOBODY, viewer, open_path) == "answered {'healthy': True}"
-            assert run_as(NOBODY, viewer.replace('"status"', '"invite"'), open_path) == "no-permission"
+            assert ask(open_path, viewers.gr_gid) == "answered {'healthy': True}"
+            assert ask(open_path, viewers.gr_gid, command="invite") == "no-permission"
             assert call(open_path, "invite", {}, LONG) == {"token": "secret"}
-            stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
-            assert run_as(NOBODY, stranger, open_path) == "no-permission"
+            assert ask(open_path) == "no-permission"
             if control_group:
-                member = ASK.replace("os.setuid", f"os.setgroups([{grp.getgrnam('games').gr_gid}]); os.setuid")
-                member = member.replace('"status"', '"invite"')
-                assert run_as(NOBODY, member, open_path) == "answered {'token': 'secret'}"
+                assert (
+                    ask(open_path, grp.getgrnam(control_group).gr_gid, command="invite")
+                    == "answered {'token': 'secret'}"
+                )
     with canned_daemon(open_path) as canned:
         canned.answers["status"] = {"healthy": True}
-        assert run_as(NOBODY, viewer, open_path) == "no-permission", "the group was removed since"
+        assert ask(open_path, viewers.gr_gid) == "no-permission", "the group was removed since"
 
 
 @as_root
@@ -156,8 +160,7 @@ def test_members_of_the_control_group_may_ask_the_daemon_of_another_user(open_pa
     os.chown(open_path.parent.parent, NOBODY, -1)
     group = grp.getgrnam("games")
     with daemon(open_path, NOBODY, group.gr_name) as process:
-        member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
-        assert run_as(NOBODY - 1, member, open_path) == f"answered {{'pid': {process.pid}}}"
+        assert ask(open_path, group.gr_gid, user=NOBODY - 1) == f"answered {{'pid': {process.pid}}}"
 
 
 @as_root
@@ -171,10 +174,8 @@ def test_a_daemon_without_capabilities_lets_in_a_group_that_it_is_not_in(open_pa
         with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout is not None
             assert process.stdout.readline() == "ready\n"
-            member = ASK.replace("os.setuid", f"os.setgroups([{group.gr_gid}]); os.setgid(65534); os.setuid")
-            assert run_as(NOBODY, member, open_path) == f"answered {{'pid': {process.pid}}}"
-            stranger = ASK.replace("os.setuid", "os.setgroups([]); os.setgid(65534); os.setuid")
-            assert run_as(NOBODY, stranger, open_path) == "no-permission"
+            assert ask(open_path, group.gr_gid) == f"answered {{'pid': {process.pid}}}"
+            assert ask(open_path) == "no-permission"
             process.kill()
 
 
