@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from tests.local.worlds import UntracedWorld, led_to
+from tests.local.worlds import UntracedWorld, only_via
 
 HB = 1.0
 
@@ -65,8 +65,8 @@ def test_a_confirmed_member_stays_without_an_admin_when_its_token_is_overdrawn(
     sides = (peer, first), (old, second)
     cut = {(one.name, other.name) for one, other in product(*sides)}
     world.network.blocked = cut | {(other, one) for one, other in cut}
-    first.ask("join-mesh", token=led_to(peer, token))
-    second.ask("join-mesh", token=led_to(old, token))
+    first.ask("join-mesh", token=only_via(peer, token))
+    second.ask("join-mesh", token=only_via(old, token))
     world.network.blocked = set()
     late = {"host4": "quarantined", "host5": "quarantined"}
     assert world.run(900.0, lambda: late.items() <= peer.members("demo").items())
@@ -84,7 +84,7 @@ def test_an_evicted_host_takes_along_whom_it_let_in_by_its_own_token_and_others_
     host.ask("join-mesh", token=token)
     for joiner, by, which in ((admitted, host, None), (below, admitted, None), (double, host, token)):
         which = which or admin.ask("invite", mesh="demo")["token"]
-        joiner.ask("join-mesh", token=led_to(by, which))
+        joiner.ask("join-mesh", token=only_via(by, which))
     assert world.run(30.0, lambda: len(admin.members("demo")) == 5)
     hosts = {row["name"]: row["admitted_by"] for row in admin.dashboard.members("demo")["members"]}
     assert hosts["host1"] is None
