@@ -222,11 +222,6 @@ class Members(Mapping[NodeKey, Member]):
         return self._without_calm == 0
 
     @property
-    def addresses_differ(self) -> bool:
-        """Whether all members have different addresses."""
-        return len(self._by_address) == len(self._table)
-
-    @property
     def curves(self) -> Mapping[bytes, NodeKey]:
         """CURVE key → member."""
         return self._by_curve
