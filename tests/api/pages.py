@@ -20,7 +20,7 @@ def opened(browser: Browser, api: Service, animated: bool = False, refused: Coll
     the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
     a processor busy."""
     context = browser.new_context(
-        viewport={"width": 1440, "height": 900}, reduced_motion="no-preference" if animated else "reduce"
+        viewport={"width": 1100, "height": 700}, reduced_motion="no-preference" if animated else "reduce"
     )
     context.set_default_timeout(20_000 * PATIENCE)
     page = context.new_page()

@@ -26,7 +26,7 @@ from tests.loopback import daemon_factory
 
 pytestmark = pytest.mark.slow
 EXAMPLES = 4
-"""requests of each kind for each operation."""
+"""The number of valid requests, and of invalid ones, for an operation that has parameters or a body."""
 TESTED_ELSEWHERE = {"leave_mesh", "make_code", "offer", "ping", "rotate_key", "stream", "use"}
 OWN_SYNTAX = {
     "add_device", "allowed", "apply_rules", "check_configuration", "convergence", "delete_device", "evicted", "grant",
@@ -80,9 +80,18 @@ def test_every_answer_is_as_described(name: str, mode: GenerationMode, api: Serv
     # every limit, so `positive_data_acceptance` is left out for some operations.
     excluded = [CHECKS["ignored_auth"], *([CHECKS["positive_data_acceptance"]] if name in OWN_SYNTAX else [])]
 
-    @settings(max_examples=EXAMPLES, deadline=None, suppress_health_check=list(HealthCheck), derandomize=True,
-              database=None)  # fmt: skip
-    @given(operation.as_strategy(generation_mode=mode))
+    parameters = {each["name"] for each in operation.definition.raw.get("parameters", ())}
+    has_input = bool(parameters - {"mesh"}) or "requestBody" in operation.definition.raw
+    is_valid = mode is GenerationMode.POSITIVE
+    # With a random name of a mesh, every answer would be an error.
+    fixed = {"path_parameters": {"mesh": "paris"}} if is_valid and "{mesh}" in operation.path else {}
+
+    @settings(
+        max_examples=1 if is_valid and not has_input else EXAMPLES,
+        suppress_health_check=list(HealthCheck),
+        database=None,
+    )
+    @given(operation.as_strategy(generation_mode=mode, **fixed))
     def send(case: Any) -> None:
         token = {"Authorization": f"Bearer {api.token}"}
         case.call_and_validate(base_url=api.url, headers=token, excluded_checks=excluded)
