@@ -37,7 +37,7 @@ from smeg.edges.gossip.events import (
     TcpConnected,
 )
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.transport import Transport
+from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.system.resolver import Resolver
 from smeg.errors import LocalError, RemoteError
 from smeg.liveness.line_times import LineTimes
@@ -52,8 +52,8 @@ COUNT_EVERY = 2.0
 MEASURE_EVERY = 1.0
 """seconds between two measurements of the round-trip times of all connections. An upload makes a line slow at once, and
 the other actors have to know that before they give up its tunnel."""
-LONGEST_UNSETTLED = 0.05
-"""seconds for which waiting messages may delay what is due."""
+MAX_TIMER_DELAY = 0.05
+"""seconds for which waiting messages may delay `act`."""
 MAX_HOSTS = 1024
 """addresses of other nodes that are remembered for each mesh."""
 BATCHES = 8
@@ -106,7 +106,7 @@ class GossipActor(Actor):
         """The hosts at which other nodes were reached, by mesh."""
         self._addresses = OwnAddresses(self._switchboard, runtime.now())
         self._listen_problem = ""
-        """The code of the problem that keeps it from listening at the configured address. Empty if there is none."""
+        """The code of the problem that prevents listening at the configured address. Empty if there is none."""
         self._unknown_senders = 0
         self._count_at = self._measure_at = self._settled_at = 0.0
         self._has_received = False
@@ -135,17 +135,15 @@ class GossipActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         out = self._handle(message, now)
         # A busy actor's inbox may not be empty for long, and redials and timeouts must not wait for that.
-        is_overdue = self.address.waiting and now >= self._settled_at + LONGEST_UNSETTLED
+        is_overdue = self.address.waiting and now >= self._settled_at + MAX_TIMER_DELAY
         return [*out, *self.settle(now)] if is_overdue else out
 
     def _handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
-            case m.Readable() if message.descriptors == {self._beats.descriptor}:
-                return self._beats.read(self.transport, now)
             case m.Readable():
                 self._addresses.check_kernel(now)
-                self._tunnels.collect(now)
-                return self._read(now)
+                self._tunnels.forward_packets(now)
+                return [*self._read(now), *self._beats.read(self.transport, now)]
             case m.Spread():
                 self.outbox.spread(message, now)
             case m.SendMember() | m.SendGuest():
@@ -181,16 +179,11 @@ class GossipActor(Actor):
                 self._tunnels.set_members(message.mesh, message.by_tcp, now)
             case m.Resolved():
                 self.outbox.name_resolved(now)
-            case m.Tick():
-                return self._read(now)
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
         self._settled_at = now
         return super().settle(now)
-
-    def next_deadline(self) -> float | None:
-        return 0.0 if self.transport.pending() else self._deadline
 
     def close(self) -> None:
         self.address.watch(())
@@ -242,44 +235,56 @@ class GossipActor(Actor):
         self._ask_for_own_address(now)
         return changes
 
-    def _read(self, now: float) -> Iterable[Message]:
+    def _read(self, now: float) -> list[Message]:
         out: list[Message] = []
         for _ in range(BATCHES):
             batch = self.transport.receive(now)
             self._has_received |= bool(batch.messages)
             for inbound in batch.messages:
                 try:
-                    found = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
-                    if found.channel is m.Channel.TUNNEL:
-                        if found.sender is not None:
-                            self._tunnels.receive(found.mesh, found.sender, found.payload, now)
-                        continue
+                    out += self._route(inbound, now)
                 except RemoteError:
                     self._unknown_senders += 1
-                    continue
-                is_liveness = found.channel is m.Channel.HEARTBEAT
-                if not (is_liveness and self._beats.intercept(found, self.transport, self._bind[0], now)):
-                    out.append(replace(found, address=inbound.address, line=inbound.line) if inbound.address else found)
             out += self._handle_events(batch.events, now)
             if not batch.more:
                 break
-        return out + self._beats.read(self.transport, now)
+        return out
+
+    def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
+        """The message for the actors of its mesh, unless this actor handles it itself. Raises `RemoteError`."""
+        received = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
+        match received.channel:
+            case m.Channel.TUNNEL:
+                if received.sender is not None:
+                    self._tunnels.receive(received.mesh, received.sender, received.payload, now)
+                return []
+            case m.Channel.HEARTBEAT:
+                return [] if self._beats.intercept(received, self.transport, self._bind[0], now) else [received]
+            case m.Channel.DIAL_BACK:
+                return [replace(received, address=inbound.address, line=inbound.line)]
+        return [received]
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
         now = schedule.now
-        out = [*self._handle_events(self.transport.act(schedule), now), *self._dial_backs.poll(schedule)]
+        # Read first, so that an attempt whose answer has arrived does not time out.
+        out = self._read(now)
+        out += self._handle_events(self.transport.act(schedule), now)
+        out += self._dial_backs.poll(schedule)
         self._redial(schedule)
         self.outbox.expire(schedule)
         if schedule.is_due(self._addresses.refresh_at):
             out += self._refresh_addresses(now)
         if self._has_received and now >= self._measure_at:
-            self._has_received, self._measure_at = False, now + MEASURE_EVERY
+            self._has_received = False
+            self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
         if schedule.is_due(self._count_at):
             self._count_at = now + COUNT_EVERY
             out.append(self._counters())
+        if self.transport.pending():
+            schedule.wake_at(now)
         return [*out, *self._tunnels.changes(schedule), *self._lines.changes()]
 
     def _redial(self, schedule: Schedule) -> None:
@@ -353,7 +358,8 @@ class GossipActor(Actor):
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
         self._resolver.resolve_again(self._switchboard.endpoints_of(curve), now)
-        silent, put_off = reason is Reason.UNREACHABLE, reason is Reason.HANDSHAKE_TIMEOUT
+        silent = reason is Reason.UNREACHABLE
+        put_off = reason is Reason.HANDSHAKE_TIMEOUT
         meshes = self._switchboard.meshes_of(curve)
         failures = [m.LinkFailed(mesh, curve, endpoint, str(reason), silent, put_off) for mesh in meshes]
         if self.transport.reaches(curve):

@@ -13,9 +13,9 @@ from smeg.local.discovery import Discovery
 from smeg.membership.switchboard import Switchboard
 
 REFRESH_EVERY = 30.0
+"""seconds between two readings of this host's own addresses."""
 REFRESH_SOON = 0.3
-"""seconds between two readings of this host's own addresses, and from a change that the kernel reports until the next
-reading. Often several addresses change together."""
+"""seconds from a change that the kernel reports until the next reading. Often several addresses change together."""
 
 
 class OwnAddresses:
@@ -28,7 +28,7 @@ class OwnAddresses:
         self.discovery = Discovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
-        self._found: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
+        self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
         self._version = 0
         switchboard.is_near = read_local_networks().is_on_link
 
@@ -40,7 +40,8 @@ class OwnAddresses:
     def refresh(self, now: float) -> set[str]:
         """Read this host's own addresses again. Returns those that are gone."""
         self.refresh_at = now + REFRESH_EVERY
-        before, found = self.local, local_addresses()
+        before = self.local
+        found = local_addresses()
         # Another VPN may take over the default route. The address at which others know this host is still there, so it
         # stays.
         links = read_local_networks()
@@ -54,9 +55,9 @@ class OwnAddresses:
     def changes(self) -> Iterable[Message]:
         """Report the addresses at which this host seems to be reached, if they have changed."""
         found = self.local, self.discovery.agreed(self._switchboard.curves, self.local)
-        if found == self._found:
+        if found == self._reported:
             return []
-        self._found = found
+        self._reported = found
         self._version += 1
         return [m.AddressesFound(self._version, *found)]
 

@@ -102,7 +102,7 @@ class DialBack:
     mesh: str
     member: Member
     number: int
-    """The number of the member's question."""
+    """The number of the member's request."""
     address: str
     """The address from which the member's connection to this node comes."""
     secret: Secret
@@ -115,7 +115,7 @@ class DialBack:
 
 @dataclass(frozen=True, slots=True)
 class DialBackResult:
-    """The ways in which a member was reached."""
+    """The protocols by which a member was reached."""
 
     tcp: bool
     udp: bool

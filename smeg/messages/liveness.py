@@ -20,11 +20,11 @@ class LivenessChanged:
     """Members whose daemon is down while the host is up. They are not pruned: they keep their tunnels, but neither lead
     nor take part in gossip."""
     timed_out_peers: frozenset[NodeKey] = frozenset()
-    """Only on a client: the members that it does not hear itself, although others may."""
+    """Only on a client: its own peers that have timed out, although others may still reach them."""
 
     @property
     def offline(self) -> frozenset[NodeKey]:
-        """The members that take no part in gossip, or none with this node."""
+        """The members with which this node does not gossip."""
         return (
             interned(self.pruned | self.down | self.timed_out_peers)
             if self.down or self.timed_out_peers
@@ -34,8 +34,8 @@ class LivenessChanged:
 
 @dataclass(frozen=True, slots=True)
 class ReplicasCompared:
-    """Whether the live members that this node watches have the same replica, as far as they have said so since this
-    node's own replica changed."""
+    """Which of the live members that this node watches have the same replica. Only heartbeats count that came after
+    the last change of this node's replica."""
 
     mesh: str
     version: int
@@ -44,7 +44,7 @@ class ReplicasCompared:
     agreeing: frozenset[NodeKey]
     """The members with the same replica."""
     others: frozenset[NodeKey]
-    """The members with a different replica, and those that have said nothing since."""
+    """The members with a different replica, and those without such a heartbeat."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,15 +8,15 @@ from smeg.messages import Channel
 
 
 class Budget:
-    """Each member has its own budget, so that one that sends too much never costs another."""
+    """Each member has its own budget, so a member that sends too much does not slow down the others."""
 
     def __init__(self, limits: Limits) -> None:
         self._gossip = Allowances(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
         self._tunnels = Allowances(limits.tunnel_bytes_rate, limits.tunnel_bytes_burst, None, limits.max_inbound)
-        self._each = limits.member_message_bytes
+        self._bytes_per_message = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:
         """Count a message of this many bytes. Returns whether it is within the budget."""
         if channel == Channel.TUNNEL:
             return self._tunnels.take(curve, now, size)
-        return self._gossip.take(curve, now, size + self._each)
+        return self._gossip.take(curve, now, size + self._bytes_per_message)

@@ -4,19 +4,21 @@ libzmq limits the size of a frame and the number of messages in a queue, but not
 message of endless frames would fill its memory, and no reader would ever see it. The kernel knows how many bytes have
 arrived on each connection. If many more have arrived than were delivered, the connection is cut.
 
-Connections of guests that stay too long are cut, too. When there are too many connections, silent ones are cut first
-(`SilentConnections`), so that strangers crowd out each other, but no member. This file reads no messages.
+Connections of guests that stay too long are cut, too. When there are too many connections, a silent one is cut: the
+oldest of the address that holds most. So an address that opens thousands loses its own, and a node that has just
+connected from elsewhere has time to send something. This file reads no messages.
 """
 
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Collection, Container, Iterator
 from dataclasses import dataclass
 
 from smeg.edges.gossip.descriptors import end, measure, own_address, round_trip, source
+from smeg.edges.gossip.frames import MAX_PAYLOAD
 from smeg.edges.gossip.routers import Limits
-from smeg.edges.gossip.silent_connections import SilentConnections
 from smeg.model.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
@@ -24,9 +26,8 @@ SWEEP_GUESTS_EVERY = 0.25
 """seconds between two checks of the connections that have not proved a member's key, while there are any."""
 SWEEP_ALL_EVERY = 2.0
 """seconds between two checks of all connections."""
-_HEARTBEATS = 64.0
+_PING_BYTES_RATE = 64.0
 """bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
-_LARGEST = 64 * 1024
 
 
 @dataclass(slots=True)
@@ -37,7 +38,6 @@ class _Connection:
     """The key that the connection has proved, known from its first message on."""
     routing_id: bytes = b""
     """Also known from its first message on."""
-    member: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +46,42 @@ class Ended:
 
     curve: bytes
     routing_id: bytes
+
+
+class SilentConnections:
+    """The descriptors of the connections on which nothing has arrived yet, by source address."""
+
+    def __init__(self, max_per_source: int) -> None:
+        self._max_per_source = max_per_source
+        self._sources: dict[int, str] = {}
+        self._by_source: dict[str, dict[int, None]] = {}
+        """The connections of each address, the oldest first."""
+
+    def __len__(self) -> int:
+        return len(self._sources)
+
+    def add(self, descriptor: int, source: str) -> None:
+        self._sources[descriptor] = source
+        self._by_source.setdefault(source, {})[descriptor] = None
+
+    def discard(self, descriptor: int) -> None:
+        """Something has arrived on the connection, or it has ended."""
+        source = self._sources.pop(descriptor, None)
+        if source is not None:
+            del self._by_source[source][descriptor]
+            if not self._by_source[source]:
+                del self._by_source[source]
+
+    def surplus(self, source: str) -> int | None:
+        """The connection to end if this address holds too many."""
+        connections = self._by_source.get(source, {})
+        return next(iter(connections)) if len(connections) > self._max_per_source else None
+
+    def oldest_of_busiest(self) -> tuple[int, str]:
+        """The connection to end if there are too many in total, and its source address. There has to be at least
+        one."""
+        source = max(self._by_source, key=lambda each: len(self._by_source[each]))
+        return next(iter(self._by_source[source])), source
 
 
 class Connections:
@@ -59,13 +95,13 @@ class Connections:
 
     def __init__(self, limits: Limits) -> None:
         self._open: dict[int, _Connection] = {}
-        self._open_by_key: dict[bytes, int] = {}
+        self._open_by_key: Counter[bytes] = Counter()
         """The number of open connections of each key."""
-        self._non_members = 0
-        """The number of connections that do not belong to a member."""
+        self._of_guests: set[int] = set()
+        """The open connections that have not proved a member's key."""
         self._silent = SilentConnections(limits.max_silent_per_address)
         self._max_open = limits.max_inbound
-        self._max_undelivered = limits.max_undelivered + limits.receive_queue * _LARGEST
+        self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD
         self._limits = limits
         self._guests_swept_at = self._all_swept_at = -math.inf
         self.cuts = 0
@@ -96,12 +132,13 @@ class Connections:
         self._open[descriptor] = _Connection(now)
         origin = source(descriptor)
         self._silent.add(descriptor, origin)
-        self._non_members += 1
+        self._of_guests.add(descriptor)
         surplus = self._silent.surplus(origin)
         if surplus is None and len(self._open) > self._max_open:
             surplus, origin = self._silent.oldest_of_busiest()
         if surplus is not None:
-            self.flooded_by, self.flooded_at = origin, now
+            self.flooded_by = origin
+            self.flooded_at = now
             self.cut(surplus)
 
     def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
@@ -118,18 +155,15 @@ class Connections:
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
         self._silent.discard(descriptor)
+        self._of_guests.discard(descriptor)
         if connection is not None:
-            self._non_members -= not connection.member
-            self._count(connection.curve, -1)
+            self._uncount(connection.curve)
         return connection
 
-    def _count(self, curve: bytes, change: int) -> None:
-        if curve:
-            count = self._open_by_key.get(curve, 0) + change
-            if count > 0:
-                self._open_by_key[curve] = count
-            else:
-                self._open_by_key.pop(curve, None)
+    def _uncount(self, curve: bytes) -> None:
+        self._open_by_key[curve] -= 1
+        if self._open_by_key[curve] <= 0:
+            del self._open_by_key[curve]
 
     def delivered(self, descriptor: int, size: int) -> None:
         """`size` bytes of a message were read from this connection."""
@@ -138,31 +172,28 @@ class Connections:
             self._silent.discard(descriptor)
 
     def authenticated(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
-        """A message on this connection proved this key, and came under this routing id. Returns whether it is the first
-        one."""
+        """A message on this connection proved this key, and came under this routing id. Returns whether it is the
+        first message."""
         connection = self._open.get(descriptor)
         if connection is None:
             return False
-        if connection.curve != curve or connection.routing_id != routing_id:
-            self._count(connection.curve, -1)
-            self._count(curve, 1)
-            connection.curve, connection.routing_id = curve, routing_id
-            self._set_member(connection, curve in members)
-            return True
-        if not connection.member and curve in members:
-            self._set_member(connection, True)
-        return False
-
-    def _set_member(self, connection: _Connection, member: bool) -> None:
-        self._non_members += connection.member - member
-        connection.member = member
+        is_first = connection.curve != curve or connection.routing_id != routing_id
+        if is_first:
+            self._uncount(connection.curve)
+            self._open_by_key[curve] += 1
+            connection.curve = curve
+            connection.routing_id = routing_id
+            self._of_guests.add(descriptor)
+        if descriptor in self._of_guests and curve in members:
+            self._of_guests.remove(descriptor)
+        return is_first
 
     def set_members(self, members: Container[bytes]) -> None:
         """Apply a new list of members. A former member is a guest from now on, and its connection may stay as long as a
         guest's."""
-        for connection in self._open.values():
-            if connection.member and connection.curve not in members:
-                self._set_member(connection, False)
+        for descriptor, connection in self._open.items():
+            if descriptor not in self._of_guests and connection.curve not in members:
+                self._of_guests.add(descriptor)
                 connection.since = max(connection.since, self._guests_swept_at)
 
     def sweep(self, schedule: Schedule) -> None:
@@ -171,19 +202,20 @@ class Connections:
         check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY)
         if check_members:
             self._all_swept_at = now
-        elif not (self._non_members and schedule.is_due(self._guests_swept_at + SWEEP_GUESTS_EVERY)):
+        elif not (self._of_guests and schedule.is_due(self._guests_swept_at + SWEEP_GUESTS_EVERY)):
             return
         self._guests_swept_at = now
         for descriptor, connection in list(self._open.items()):
-            if connection.member and not check_members:
+            is_guest = descriptor in self._of_guests
+            if not is_guest and not check_members:
                 continue
             age = now - connection.since
             measured = measure(descriptor)
             if measured is None:
                 self.closed(descriptor)
                 continue
-            is_buffering = measured.received - connection.delivered - age * _HEARTBEATS > self._max_undelivered
-            if is_buffering or (not connection.member and age > self._guest_timeout(connection, measured.round_trip)):
+            is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
+            if is_buffering or (is_guest and age > self._guest_timeout(connection, measured.round_trip)):
                 self.cut(descriptor)
 
     def _guest_timeout(self, connection: _Connection, line: RoundTrip) -> float:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import select
 import socket
 import struct
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -28,10 +28,11 @@ SERVED_FOR = 180.0
 """seconds without a packet after which a socket is closed that was opened for another node. WireGuard's sessions last
 as long."""
 LINGER = 2.0
-"""seconds for which packets are still sent after a member no longer needs its socket. Meanwhile WireGuard is told."""
+"""seconds for which packets are still sent after a member no longer needs its socket. WireGuard gets the member's new
+endpoint in that time."""
 BATCH = 32
 """packets of one member that are read before others get their turn."""
-LARGEST = 16 * 1024
+MAX_PACKET = 16 * 1024
 """bytes; a larger packet is dropped."""
 _HANDSHAKE = b"\x01\x00\x00\x00"
 """The first bytes of a packet that begins a WireGuard session."""
@@ -47,14 +48,14 @@ class _MemberSocket:
 
     socket: socket.socket
     used_at: float
-    begun: bool = False
+    is_own_choice: bool = False
     """Whether this node has chosen TCP for the tunnel. Otherwise the member has."""
     ends_at: float | None = None
     window: Window = field(default_factory=Window)
 
     @property
     def expires_at(self) -> float | None:
-        if self.ends_at is not None or self.begun:
+        if self.ends_at is not None or self.is_own_choice:
             return self.ends_at
         return self.used_at + SERVED_FOR
 
@@ -91,11 +92,13 @@ class TunnelSockets:
         for key in members:
             member_socket = self._socket_for(mesh, key, now)
             if member_socket is not None:
-                member_socket.begun, member_socket.ends_at = True, None
+                member_socket.is_own_choice = True
+                member_socket.ends_at = None
                 self._changed = True
         for (other, key), member_socket in self._member_sockets.items():
-            if other == mesh and member_socket.begun and key not in members:
-                member_socket.begun, member_socket.ends_at = False, now + LINGER
+            if other == mesh and member_socket.is_own_choice and key not in members:
+                member_socket.is_own_choice = False
+                member_socket.ends_at = now + LINGER
                 self._changed = True
 
     def stop(self, mesh: str) -> None:
@@ -105,7 +108,7 @@ class TunnelSockets:
         self._ports.pop(mesh, None)
         self._reported.pop(mesh, None)
 
-    def collect(self, now: float) -> None:
+    def forward_packets(self, now: float) -> None:
         """Pass on the packets that WireGuard has sent."""
         for descriptor, _ in self._epoll.poll(0):
             mesh, key = self._by_descriptor[descriptor]
@@ -121,7 +124,7 @@ class TunnelSockets:
                 self.dropped += len(packets)
 
     def receive(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> None:
-        """Take a message of a member: packets for this host's WireGuard, or a report that packets have arrived. Raises
+        """Handle a message of a member: packets for this host's WireGuard, or an acknowledgement. Raises
         `RemoteError` for anything else."""
         word, items = unpack(payload)
         if not items or len(items[0]) != _NUMBER.size or word not in (Word.DATAGRAMS, Word.TAKEN):
@@ -156,9 +159,9 @@ class TunnelSockets:
         out = []
         for mesh in self._ports:
             before = self._reported.get(mesh, m.TcpTunnels(mesh, 0))
-            report = m.TcpTunnels(mesh, before.version, self._sockets(mesh, True), self._sockets(mesh, False))
-            if report != before:
-                self._reported[mesh] = report = m.TcpTunnels(mesh, before.version + 1, report.begun, report.served)
+            report = self._report(mesh, before.version + 1)
+            if (report.begun, report.served) != (before.begun, before.served):
+                self._reported[mesh] = report
                 out.append(report)
         return out
 
@@ -167,12 +170,14 @@ class TunnelSockets:
             self._close(socket_key)
         self._epoll.close()
 
-    def _sockets(self, mesh: str, begun: bool) -> Mapping[NodeKey, int]:
-        return {
-            key: member_socket.socket.getsockname()[1]
-            for (other, key), member_socket in self._member_sockets.items()
-            if other == mesh and member_socket.begun is begun and member_socket.ends_at is None
-        }
+    def _report(self, mesh: str, version: int) -> m.TcpTunnels:
+        begun: dict[NodeKey, int] = {}
+        served: dict[NodeKey, int] = {}
+        for (other, key), member_socket in self._member_sockets.items():
+            if other == mesh and member_socket.ends_at is None:
+                ports = begun if member_socket.is_own_choice else served
+                ports[key] = member_socket.socket.getsockname()[1]
+        return m.TcpTunnels(mesh, version, begun, served)
 
     def _socket_for(self, mesh: str, key: NodeKey, now: float) -> _MemberSocket | None:
         """The socket of this member. It is made if necessary. Returns None if it cannot be made."""
@@ -204,16 +209,16 @@ class TunnelSockets:
 def _read(source: socket.socket) -> list[bytes]:
     """Read the waiting packets that fit into one message."""
     packets: list[bytes] = []
-    room = MAX_PAYLOAD - LARGEST
+    room = MAX_PAYLOAD - MAX_PACKET
     for _ in range(BATCH):
         try:
-            packet = source.recv(LARGEST)
+            packet = source.recv(MAX_PACKET)
         except BlockingIOError:
             break
         except OSError:
             # The error is about an earlier packet: nothing listened on the port to which it went.
             continue
-        if len(packet) < LARGEST:
+        if len(packet) < MAX_PACKET:
             packets.append(packet)
             room -= len(packet) + 2
         if room < 0:

@@ -26,17 +26,18 @@ from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation
 
-MIN_TIMEOUT, MAX_TIMEOUT = 2.0, 25.0
-"""seconds for an attempt. On a slow line it has as long as a handshake takes, but not longer than `MAX_TIMEOUT`."""
+MIN_TIMEOUT = 2.0
+"""seconds for an attempt. On a slow line it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
+MAX_TIMEOUT = 25.0
 EXCHANGES = HANDSHAKE + 1
 """round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
 PROBE_EVERY = 0.4
+"""seconds between two packets to one endpoint."""
 POLL_EVERY = 0.05
-"""`PROBE_EVERY` is in seconds between two packets to one endpoint, `POLL_EVERY` in seconds between two checks for
-answers."""
+"""seconds between two checks for answers."""
 MAX_DIAL_BACKS = 8
 """attempts at the same time. Further requests get no answer."""
-_ANSWER = 256
+_MAX_ANSWER = 256
 """bytes of a packet that are read."""
 Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
 """Returns the literal addresses that are known by now for some endpoints."""
@@ -51,18 +52,19 @@ class DialBackAttempt:
         self._deadline = now + max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(EXCHANGES)))
         self._probe_at = now
         self._entropy = os.urandom(ENTROPY)
-        self._tcp = self._udp = False
+        self._tcp_works = self._udp_works = False
         network, record = read_local_network(), request.member.record
         gossip, tunnels = (
             proven_endpoints(request.address, _resolved(endpoints, resolve, now), network)
             for endpoints in (record.gossip, record.wireguard)
         )
         self._tunnels = tunnels.endpoints
-        self._unpublished, self._outside = gossip.unpublished, gossip.outside
+        self._unpublished = gossip.unpublished
+        self._outside = gossip.outside
         # A client publishes no endpoints that could be dialled.
         self._conclusive = bool(record.gossip) and gossip.conclusive and tunnels.conclusive
         self._echo = Echo(request.pinged) if request.pinged else None
-        self._ponged = False
+        self._ping_answered = False
         if not gossip.endpoints and self._echo is None:
             self._deadline = now
         families = {family_of(endpoint.host) for endpoint in self._tunnels}
@@ -82,23 +84,25 @@ class DialBackAttempt:
 
     def poll(self, now: float) -> m.DialledBack | None:
         """The result, or None while it is not known yet."""
-        self._tcp |= any(True for _ in monitor_events(self._monitor, 16))
-        self._udp |= any(map(self._answered, self._sockets.values()))
-        self._ponged |= self._echo is not None and self._echo.answered()
+        self._tcp_works |= any(True for _ in monitor_events(self._monitor, 16))
+        self._udp_works |= any(map(self._answered, self._sockets.values()))
+        self._ping_answered |= self._echo is not None and self._echo.answered()
         if now >= self._probe_at:
             self._probe_at = now + PROBE_EVERY
-            if not self._udp:
+            if not self._udp_works:
                 self._send_handshakes()
-            if self._echo is not None and not self._ponged:
+            if self._echo is not None and not self._ping_answered:
                 self._echo.send()
-        reached = self._tcp and self._udp
-        if now < self._deadline and not (reached and (self._ponged or self._echo is None)):
+        reached = self._tcp_works and self._udp_works
+        if now < self._deadline and not (reached and (self._ping_answered or self._echo is None)):
             return None
         request = self._request
-        found = m.DialBackResult(self._tcp, self._udp, self._outside) if reached or self._conclusive else None
+        found = (
+            m.DialBackResult(self._tcp_works, self._udp_works, self._outside) if reached or self._conclusive else None
+        )
         if found is not None and reached:
             found = replace(found, unpublished=self._unpublished)
-        return m.DialledBack(request.mesh, request.member.key, request.number, found, self._ponged)
+        return m.DialledBack(request.mesh, request.member.key, request.number, found, self._ping_answered)
 
     def close(self) -> None:
         for udp in self._sockets.values():
@@ -122,7 +126,7 @@ class DialBackAttempt:
         # error.
         while select.select((udp,), (), (), 0)[0]:
             with suppress(OSError):
-                if answered(udp.recv(_ANSWER), self._entropy):
+                if answered(udp.recv(_MAX_ANSWER), self._entropy):
                     return True
         return False
 

@@ -35,7 +35,7 @@ from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000
 """milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
-_WATCHED = (
+_MONITORED_EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
     | zmq.EVENT_CONNECT_RETRIED
     | zmq.EVENT_CONNECTED
@@ -72,7 +72,7 @@ class Dialler:
         # The socket monitor reports no errno. With this option ECONNREFUSED can still be recognised, because after all
         # other errors libzmq reports that it retries.
         self.socket.setsockopt(zmq.RECONNECT_STOP, zmq.RECONNECT_STOP_CONN_REFUSED)
-        self.monitor = open_monitor(context, self.socket, "links", _WATCHED)
+        self.monitor = open_monitor(context, self.socket, "links", _MONITORED_EVENTS)
 
     def __len__(self) -> int:
         return len(self._targets)
@@ -98,7 +98,7 @@ class Dialler:
         """Keep a connection to `curve` from now on. If it is dialled already, new endpoints are used from the next
         attempt on."""
         is_dialled = curve in self._targets
-        target = self._target(curve, endpoints, now)
+        target = self._add_or_update_target(curve, endpoints, now)
         if target is not None and not is_dialled:
             self._try_next(target, now)
 
@@ -110,19 +110,19 @@ class Dialler:
 
         An attempt under way and an open connection are left alone. Returns the endpoints that are used.
         """
-        target = self._target(curve, endpoints, now)
+        target = self._add_or_update_target(curve, endpoints, now)
         if target is None:
             return ()
         if target.attempt is None:
             if first is None:
                 self._try_next(target, now)
             else:
-                self._try(target, self._attempt(first, target, now, out_of_turn=True), now)
+                self._try(target, self._attempt(first, target, now, is_redial=True), now)
         return target.endpoints
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """`curve` is at these endpoints now. A connection to any other endpoint is closed and dialled again."""
-        target = self._target(curve, endpoints, now)
+        target = self._add_or_update_target(curve, endpoints, now)
         if target is None or target.attempt is None or target.attempt.endpoint in target.endpoints:
             return
         if target.attempt.answered_at is not None:
@@ -141,17 +141,16 @@ class Dialler:
                 self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
-        """Check as often as these limits say whether connections are alive. The open connections are dialled again
-        for that."""
+        """Use the keepalive times of these limits. Open connections are made again, because libzmq applies the times
+        only to new ones."""
         set_keepalive(self.socket, limits)
         self._unacknowledged = limits.unacknowledged
         for target in self._targets.values():
             if target.attempt is not None and target.attempt.answered_at is not None:
                 self._reconnect(target, target.attempt, now)
 
-    def _target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
-        """The target for `curve`, with those of the endpoints that can be used. It is made if necessary. Returns None
-        if it cannot be made."""
+    def _add_or_update_target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
+        """Returns None if the target is new and has no usable endpoint, or if there are too many."""
         usable = []
         for endpoint in endpoints[: self._limits.endpoints]:
             if address := literal(endpoint):
@@ -164,7 +163,7 @@ class Dialler:
             target.wanted_at = now
             if distinct and distinct != target.endpoints:
                 target.endpoints = distinct
-                target.position = -1 if target.attempt and not target.attempt.out_of_turn else 0
+                target.position = -1 if target.attempt and not target.attempt.is_redial else 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.retry_first))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
             self._events.append(ConnectFailed(curve, distinct[0], Reason.TOO_MANY))
@@ -213,16 +212,17 @@ class Dialler:
         # be a late one about the attempt before.
         match event.kind:
             case zmq.EVENT_CONNECT_DELAYED:
-                attempt.begun = True
+                attempt.has_started = True
             case zmq.EVENT_CONNECTED:
-                attempt.begun = True
-                attempt.descriptor, attempt.connected_at = event.value, now
+                attempt.has_started = True
+                attempt.descriptor = event.value
+                attempt.connected_at = now
                 attempt.line = target.line = round_trip(event.value)
                 target.was_accepted = True
                 self._events.append(TcpConnected(target.curve, attempt.line))
             case zmq.EVENT_HANDSHAKE_SUCCEEDED:
                 attempt.handshake_done = True
-            case zmq.EVENT_CLOSED if attempt.begun and attempt.descriptor is None:
+            case zmq.EVENT_CLOSED if attempt.has_started and attempt.descriptor is None:
                 attempt.failed_at = now
             case zmq.EVENT_CONNECT_RETRIED if attempt.failed_at is not None:
                 self._fail(target, attempt, Reason.UNREACHABLE, now)
@@ -244,7 +244,7 @@ class Dialler:
         """Start attempts that are due, give up those that were not answered, and close idle connections."""
         if not any(schedule.is_due(target.deadline(self._limits)) for target in self._targets.values()):
             return
-        # If this call is late, the monitor may have had the awaited events for long.
+        # If this call is late, the events that prevent a timeout may be waiting to be read.
         self.read_monitor(schedule.now)
         for target in list(self._targets.values()):
             if schedule.is_due(target.deadline(self._limits)):
@@ -265,11 +265,9 @@ class Dialler:
     def _try_next(self, target: Target, now: float) -> None:
         self._try(target, self._attempt(target.next_endpoint, target, now), now)
 
-    def _attempt(self, endpoint: Endpoint, target: Target, now: float, out_of_turn: bool = False) -> Attempt:
+    def _attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
         routing_id = b"\x01" + next(self._numbers).to_bytes(8, "big")
-        return Attempt(
-            routing_id, endpoint, f"tcp://{endpoint}", now, target.connect_timeout(self._limits), out_of_turn
-        )
+        return Attempt(routing_id, endpoint, f"tcp://{endpoint}", now, target.connect_timeout(self._limits), is_redial)
 
     def _try(self, target: Target, attempt: Attempt, now: float) -> None:
         if attempt.address in self._by_address:
@@ -296,14 +294,14 @@ class Dialler:
         """End the attempt and go on to the next endpoint, or wait when all of them have been tried."""
         self._events.append(event)
         self._end(target)
-        if attempt.out_of_turn:
+        if attempt.is_redial:
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.retry_first))
             return
         target.position += 1
         target.failures += 1
-        rounds, within = divmod(target.failures, len(target.endpoints))
+        rounds, failures_in_round = divmod(target.failures, len(target.endpoints))
         wait = self._limits.retry_first
-        if within == 0:
+        if failures_in_round == 0:
             longest = self._limits.retry_max_if_accepted if target.was_accepted else self._limits.retry_max
             wait = min(longest, wait * 2.0 ** min(rounds, 32))
             target.was_accepted = False
@@ -315,7 +313,9 @@ class Dialler:
         if lifetime >= self._limits.stable:
             target.failures = 0
         target.wanted_at = now
-        target.position -= not attempt.out_of_turn
+        if not attempt.is_redial:
+            # `_retry_later` steps forward again.
+            target.position -= 1
         self._retry_later(target, attempt, Disconnected(target.curve, attempt.endpoint), now)
 
     def _end(self, target: Target) -> None:

@@ -1,7 +1,7 @@
 """The format of a gossip message, and the first check of every message from the network.
 
 A message has three ZeroMQ frames: mesh id, channel and payload. HELLO and its answer are seen only by the transport,
-and have an empty mesh id. A hello has no payload. Its answer tells the address from which the hello came. This file
+and have an empty mesh id. A hello has no payload. Its answer contains the address from which the hello came. This file
 does not know the sender of a message.
 """
 

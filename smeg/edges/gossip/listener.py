@@ -1,6 +1,6 @@
 """The bound socket, to which other nodes connect as CURVE clients. ZAP decides which keys are let in.
 
-This file binds the socket, and follows its connections by the socket monitor. When file descriptors run out, libzmq
+This file binds the socket, and tracks its connections by the socket monitor. When file descriptors run out, libzmq
 would spin, so the socket stops accepting for a moment. This file never looks into a message.
 """
 
@@ -33,7 +33,7 @@ SILENT_FLOOD = "silent-connections"
 """The code of the alarm that one address holds too many silent connections."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
 """seconds for which the alarm lasts after the last such connection was cut."""
-_WATCHED = (
+_MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
     | zmq.EVENT_ACCEPT_FAILED
@@ -68,7 +68,7 @@ class Listener:
         self.connections = Connections(limits)
         self.counts: Counter[str] = Counter()
         self.socket = make_server(context, curve, limits)
-        self.monitor = open_monitor(context, self.socket, "listener", _WATCHED)
+        self.monitor = open_monitor(context, self.socket, "listener", _MONITORED_EVENTS)
         self._bound = self._bind(address, port)
         self._paused_until: float | None = None
         self.port = int(self._bound.rpartition(":")[2])
@@ -90,7 +90,8 @@ class Listener:
     def move(self, address: str, port: int) -> None:
         """Listen on this address and port from now on. Connections stay. Raises `LocalError`, and then nothing has
         changed."""
-        before, self._bound = self._bound, self._bind(address, port)
+        before = self._bound
+        self._bound = self._bind(address, port)
         if self._paused_until is None:
             self.socket.unbind(before)
         self._resume()
@@ -111,11 +112,11 @@ class Listener:
                 case _:
                     self.counts["handshake-failed"] += 1
 
-    def _stop_accepting(self, now: float, number: int) -> None:
+    def _stop_accepting(self, now: float, error_number: int) -> None:
         if self._paused_until is None:
             with contextlib.suppress(zmq.ZMQError):
                 self.socket.unbind(self._bound)
-            message = f"cannot accept connections on port {self.port}: {zmq.strerror(number)}"
+            message = f"cannot accept connections on port {self.port}: {zmq.strerror(error_number)}"
             self._pause(Problem("accept-failed", message, "raise the limit on open files; smeg-node keeps trying"), now)
 
     def _pause(self, problem: Problem, now: float) -> None:
@@ -141,9 +142,10 @@ class Listener:
                 self._resume()
 
     def _report_flood(self, schedule: Schedule) -> None:
-        source, ends_at = self.connections.flooded_by, self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
+        ends_at = self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
         if not self._is_flooded and schedule.now < ends_at:
             self._is_flooded = True
+            source = self.connections.flooded_by
             message = f"{source} holds many connections to port {self.port} and says nothing on them"
             hint = "the oldest are closed, and others still get in; if you do not know that host, block it"
             self._events.append(Alarm("", Problem(SILENT_FLOOD, message, hint)))

@@ -70,7 +70,7 @@ class Sender:
 
     def answer(self, routing_id: bytes, parts: Sequence[bytes]) -> None:
         """Answer on the connection by which the request came. If it has ended, there is no answer."""
-        _put(self._bound, routing_id, parts)
+        _try_send(self._bound, routing_id, parts)
 
     def _send(self, curve: bytes, parts: list[bytes], size: int, now: float) -> str:
         """Returns the reason why a message was not handed over, or an empty string."""
@@ -78,17 +78,17 @@ class Sender:
             return "receiver-rate"
         if (routing_id := self._dialler.routing_id(curve)) is not None:
             self._dialler.used(routing_id, now)
-            return _put(self._dialler.socket, routing_id, parts)
+            return _try_send(self._dialler.socket, routing_id, parts)
         routing_id = self._inbound.get(curve)
         if routing_id is None:
             return "no-connection"
-        outcome = _put(self._bound, routing_id, parts)
+        outcome = _try_send(self._bound, routing_id, parts)
         if outcome == "no-connection":
             del self._inbound[curve]
         return outcome
 
 
-def _put(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[bytes]) -> str:
+def _try_send(socket: zmq.Socket[bytes], routing_id: bytes, parts: Sequence[bytes]) -> str:
     """Returns the reason why the socket did not take the message, or an empty string."""
     mesh, channel, payload = parts
     try:

@@ -1,8 +1,7 @@
-"""Waits for several ZeroMQ sockets by one descriptor, and tells which of them are worth reading.
+"""Waits for several ZeroMQ sockets by one descriptor, and finds those that may have input.
 
-ZeroMQ's own poll asks every socket, before and after it waits. The descriptor of a socket only tells that something has
-happened since the socket was last asked, and any operation on the socket may count as asking. So after an operation, a
-socket is remembered as unsure until it was asked again.
+The descriptor of a ZeroMQ socket is edge-triggered, and any operation on the socket may consume the edge. So after an
+operation, a socket has to be checked until it is found empty. ZeroMQ's own poll would check every socket each time.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ class SocketPoller:
         self._sockets = {int(socket.getsockopt(zmq.FD)): socket for socket in sockets}
         for descriptor in self._sockets:
             self._epoll.register(descriptor, select.EPOLLIN)
-        self._unsure = set(sockets)
+        self._to_check = set(sockets)
 
     @property
     def descriptor(self) -> int:
@@ -34,25 +33,25 @@ class SocketPoller:
 
     def touched(self, *sockets: zmq.Socket[bytes]) -> None:
         """Something was done with these sockets, so their descriptors may no longer report what is waiting."""
-        self._unsure.update(sockets)
+        self._to_check.update(sockets)
 
     def take_message(self, socket: zmq.Socket[bytes]) -> tuple[zmq.Frame, list[bytes]] | None:
         """The next message of a ROUTER: see `RouterInbox`."""
         message = self._inboxes[socket].take()
         if message is None:
-            self._unsure.discard(socket)
+            self._to_check.discard(socket)
         return message
 
-    def take(self) -> set[zmq.Socket[bytes]]:
-        """The sockets that may have something. They stay unsure until they have nothing more."""
-        self._unsure.update(self._sockets[descriptor] for descriptor, _ in self._epoll.poll(0))
-        return set(self._unsure)
+    def ready(self) -> set[zmq.Socket[bytes]]:
+        """The sockets that may have input. Each is returned again until it is found empty."""
+        self._to_check.update(self._sockets[descriptor] for descriptor, _ in self._epoll.poll(0))
+        return set(self._to_check)
 
     def pending(self) -> bool:
         """Whether a socket has something that the descriptor may no longer report."""
-        if self._unsure:
-            self._unsure = set(filter(self._has_more, self._unsure))
-        return bool(self._unsure)
+        if self._to_check:
+            self._to_check = set(filter(self._has_more, self._to_check))
+        return bool(self._to_check)
 
     def _has_more(self, socket: zmq.Socket[bytes]) -> bool:
         inbox = self._inboxes.get(socket)

@@ -11,7 +11,7 @@ from smeg.edges.gossip.routers import Limits
 from smeg.model.round_trip import UNKNOWN, RoundTrip
 
 RETRIED_WITHIN = 0.02
-"""seconds within which libzmq reports that it retries, if it does, after it has reported that a connection failed."""
+"""seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
 
 
 @dataclass(slots=True)
@@ -24,9 +24,10 @@ class Attempt:
     started_at: float
     connect_timeout: float = 0.0
     """seconds in which the host has to answer at all."""
-    out_of_turn: bool = False
-    """Whether the attempt was made out of turn. Then it changes neither the order of the endpoints nor the waits."""
-    begun: bool = False
+    is_redial: bool = False
+    """A redial is an extra attempt. It changes neither the order of the endpoints nor the backoff."""
+    has_started: bool = False
+    """Whether the socket monitor has reported the start of this attempt."""
     failed_at: float | None = None
     """When the attempt failed before there was a connection. It was refused, unless libzmq reports that it retries."""
     descriptor: int | None = None
@@ -68,6 +69,7 @@ class Target:
     """When a connection to this key was last asked for."""
     attempt: Attempt | None = None
     position: int = 0
+    """The index of the endpoint to try, modulo their number."""
     failures: int = 0
     was_accepted: bool = False
     """Whether a host has accepted a connection in this round of endpoints."""
@@ -94,8 +96,8 @@ class Target:
         """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
         it answered."""
         attempt.answered_at = attempt.used_at = now
-        if attempt.out_of_turn and attempt.endpoint in self.endpoints:
-            attempt.out_of_turn = False
+        if attempt.is_redial and attempt.endpoint in self.endpoints:
+            attempt.is_redial = False
             self.position = self.endpoints.index(attempt.endpoint)
 
 

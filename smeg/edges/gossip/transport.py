@@ -80,8 +80,8 @@ class Batch:
 class Transport:
     """First `admit` the members. Then call `receive` when the descriptor is readable, and `act` after any change.
 
-    `curve` is this node's CURVE key. `address` is a literal address or `*`. With `port` 0 a free port is taken, which
-    the attribute `port` then tells. Raises `LocalError` if it cannot listen. Times are monotonic seconds.
+    `curve` is this node's CURVE key. `address` is a literal address or `*`. With `port` 0 a free port is taken, and
+    stored in the attribute `port`. Raises `LocalError` if it cannot listen. Times are monotonic seconds.
     """
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
@@ -172,7 +172,7 @@ class Transport:
         self._mark_touched()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
-        """Apply these limits to the time after which a dead connection is noticed, if this node made it."""
+        """Use the keepalive times of these limits on the connections that this node makes."""
         self._dialler.set_keepalive(limits, now)
         self._poller.touched(self._dialler.monitor)
         self._mark_touched()
@@ -204,7 +204,8 @@ class Transport:
         """Read a limited number of messages from each socket, and answer handshakes. Never waits."""
         self._now = now
         messages: list[Inbound] = []
-        listener, dialler, ready = self._listener, self._dialler, self._poller.take()
+        listener, dialler = self._listener, self._dialler
+        ready = self._poller.ready()
         if listener.monitor in ready:
             self._read_listener_monitor(now)
         if self._zap.socket in ready:

@@ -36,15 +36,17 @@ class Window:
         self._unacknowledged: deque[_Sent] = deque()
         self._bytes = 0
         self._number = 0
-        self._shortest = (inf, inf)
-        """The shortest round-trip times, in seconds, of the current period and of the one before it."""
-        self._since = 0.0
+        self._shortest_rtt = inf
+        """The shortest round-trip time of the current period, in seconds."""
+        self._previous_rtt = inf
+        """The same of the period before."""
+        self._period_began_at = 0.0
 
     def is_open(self, now: float) -> bool:
         """Whether more may be sent."""
         while self._unacknowledged and now - self._unacknowledged[0].at >= ACK_TIMEOUT:
             self._bytes -= self._unacknowledged.popleft().size
-        shortest = min(self._shortest)
+        shortest = min(self._shortest_rtt, self._previous_rtt)
         max_age = MAX_DELAY + (shortest if shortest < inf else 0.0)
         return self._bytes < MIN_WINDOW or now - self._unacknowledged[0].at < max_age
 
@@ -61,11 +63,13 @@ class Window:
         """The message with this number has arrived, and so have all before it."""
         if not any(sent.number == number for sent in self._unacknowledged):
             return
-        if now - self._since >= RTT_PERIOD:
-            self._shortest, self._since = (inf, self._shortest[0]), now
+        if now - self._period_began_at >= RTT_PERIOD:
+            self._previous_rtt = self._shortest_rtt
+            self._shortest_rtt = inf
+            self._period_began_at = now
         while self._unacknowledged:
             sent = self._unacknowledged.popleft()
             self._bytes -= sent.size
             if sent.number == number:
-                self._shortest = (min(self._shortest[0], now - sent.at), self._shortest[1])
+                self._shortest_rtt = min(self._shortest_rtt, now - sent.at)
                 return

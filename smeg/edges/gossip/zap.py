@@ -2,8 +2,8 @@
 thread that owns the sockets.
 
 It fails closed: a request that is malformed or unknown, or that raises an exception, is never allowed. No request can
-keep the next one from being served. Only new connections are decided about here. A connection stays open when the
-decision about its key changes, so each message is checked again (`message_filter`).
+keep the next one from being served. This file decides only about new connections. A connection stays open when its key
+is admitted or evicted, so each message is checked again (`message_filter`).
 """
 
 from __future__ import annotations
