@@ -64,41 +64,36 @@ class AntiEntropy:
         self.root = EMPTY_ROOT
         """The digest of this node's replica."""
         self._root_changed_at = 0.0
-        self._other_roots = Mismatches()
-        self._other_states = Mismatches()
+        self._root_mismatches = Mismatches()
+        self._state_mismatches = Mismatches()
         self._root_repairs = Allowances(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
         self._state_repairs = Allowances(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
         self._reported: object = None
         self._version = 0
 
     def set_root(self, root: bytes, now: float) -> None:
-        self.root, self._root_changed_at = root, now
+        self.root = root
+        self._root_changed_at = now
 
     def update(self) -> None:
         """The watched members have changed."""
-        self._other_roots.keep_only(self._probes.watched)
-        self._other_states.keep_only(self._probes.watched)
+        self._root_mismatches.keep_only(self._probes.watched)
+        self._state_mismatches.keep_only(self._probes.watched)
 
     def compare(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
         if sender in self._probes.watched:
-            repair_root = self._other_roots.needs_repair(sender, beat.root == self.root, now)
-            repair_states = self._other_states.needs_repair(sender, beat.states == self._states.digest, now)
+            repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, now)
+            repair_states = self._state_mismatches.needs_repair(sender, beat.states == self._states.digest, now)
         elif sender in self._recipients.members:
-            # The sender takes this node for its observer, so it has missed some members or some deaths.
+            # The sender believes that this node watches it, so it has missed some members or some deaths.
             differs = beat.root != self.root and now > self._root_changed_at + REPAIR_AFTER
             repair_root = differs and self._root_repairs.take(sender, now)
-            repair_states = self.is_lost_client(sender, beat) and self._state_repairs.take(sender, now)
+            lacks_deaths = self._recipients.is_lost_client(sender) and beat.states != self._states.digest
+            repair_states = lacks_deaths and self._state_repairs.take(sender, now)
         else:
             return []
         out = self._dissemination.repair(sender) if repair_states else []
         return [*out, m.RootDiffers(self._recipients.mesh, sender)] if repair_root else out
-
-    def is_lost_client(self, sender: NodeKey, beat: Beat) -> bool:
-        """Whether a heartbeat comes from a client that disagrees on who is dead, and so on which peers watch it."""
-        if sender in self._probes.watched or beat.states == self._states.digest:
-            return False
-        members = self._recipients.members
-        return sender in members and not members.rings.is_peer(sender)
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live watched members have the same replica, if that has changed."""
@@ -114,4 +109,4 @@ class AntiEntropy:
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered line the next heartbeat may take a minute, so an older one counts.
         is_current = self._root_changed_at < self._probes.watched[key].last_seen <= now or self._probes.is_metered(key)
-        return is_current and key not in self._other_roots
+        return is_current and key not in self._root_mismatches

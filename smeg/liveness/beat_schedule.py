@@ -35,7 +35,8 @@ class BeatSchedule:
         """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one."""
         is_quiet = self._is_quiet(digests, now)
         self.next_at = now + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
-        receivers, staggered = self._recipients.for_heartbeats(is_quiet), self._recipients.staggered_observers
+        receivers = self._recipients.for_quiet_heartbeats() if is_quiet else self._recipients.for_heartbeats()
+        staggered = self._recipients.staggered_observers
         self._second_half = tuple(key for key in receivers if key in staggered)
         self._second_half_at = now + STAGGER if self._second_half else None
         return [key for key in receivers if key not in staggered]
@@ -51,7 +52,8 @@ class BeatSchedule:
         is_metered = self._recipients.is_metered
         current = (None if is_metered else digests, self._recipients.observers)
         if current != self._last:
-            self._last, self._to_all_until = current, now + TO_ALL_FOR
+            self._last = current
+            self._to_all_until = now + TO_ALL_FOR
         elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
             self._to_all_until = now
         # Observers that run release 1 expect every heartbeat.
@@ -59,7 +61,8 @@ class BeatSchedule:
 
     def stalled(self, seconds: float, now: float) -> None:
         if seconds >= self.longest_stall(now):
-            self._stall, self._stalled_at = seconds, now
+            self._stall = seconds
+            self._stalled_at = now
 
     def longest_stall(self, now: float) -> float:
         """In seconds. Heartbeats report it, so that observers use a longer timeout for this node."""

@@ -122,7 +122,8 @@ class Heartbeat(Scheduled):
             case Word.PONG:
                 self._local_health.pong_received(now)
                 self._detector.receive_pong(sender, now)
-                return [self._epochs.send_history(sender)] if self._isolation.add_contact(sender) else []
+                self._isolation.add_contact(sender)
+                return []
         raise RemoteError("malformed", f"{word.name} is not a message about liveness")
 
     def _receive_beat(self, sender: NodeKey, beat: Beat, now: float) -> list[Message]:
@@ -132,18 +133,20 @@ class Heartbeat(Scheduled):
             out += self._dissemination.ask_to_refute(sender, now)
         self._detector.receive_beat(sender, beat.stall, now)
         out += self._anti_entropy.compare(sender, beat, now)
-        if self._recipients.is_metered_client(sender):
-            # It gets no answers to epochs otherwise, and so would not learn that a member is back.
-            out += [self._epochs.send_history(sender)] if beat.states != self._states.digest else []
-        elif not self._anti_entropy.is_lost_client(sender, beat):
-            return out
-        # These clients get heartbeats from this node only as replies.
-        return [*out, self._recipients.send(sender, self._own_beat(now))]
+        is_metered = self._recipients.is_metered_client(sender)
+        if is_metered and beat.states != self._states.digest:
+            # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
+            out.append(self._epochs.send_history(sender))
+        if is_metered or self._recipients.is_lost_client(sender):
+            # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
+            out.append(self._recipients.send(sender, self._own_beat(now)))
+        return out
 
     # Members.
 
     def _set_members(self, message: m.MembersChanged, now: float) -> None:
-        before, ranks = self._recipients.members, message.members.ranks
+        before = self._recipients.members
+        ranks = message.members.ranks
         old, new = before.get(self._own), message.members.get(self._own)
         if old is not None and new is not None and old.record.gossip != new.record.gossip:
             self._probes.grant_grace_to_clients(before, now)
@@ -165,7 +168,8 @@ class Heartbeat(Scheduled):
 
     def _update_recipients(self, schedule: Schedule) -> list[Message]:
         """If the members or their states have changed, work out the recipients again and report the change."""
-        now, members = schedule.now, self._recipients.members
+        now = schedule.now
+        members = self._recipients.members
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
         inputs = (members.ranks, members.rings, members.metered, silent_peers, self._states.version)
         if inputs == self._inputs:
@@ -173,11 +177,12 @@ class Heartbeat(Scheduled):
         only_states_changed = inputs[:-1] == self._inputs[:-1]
         if not schedule.is_due(self._updated_at + UPDATE_EVERY if only_states_changed else now):
             return []
-        self._inputs, self._updated_at = inputs, now
+        self._inputs = inputs
+        self._updated_at = now
         detection_times = self._reports.detection_times(self._probes.watched, now)
         neighbours, observers = self._recipients.neighbours, self._recipients.observers
         self._detector.update(now)
-        self._recipients.update(silent_peers)
+        self._recipients.update()
         if self._recipients.is_metered and self._recipients.observers != observers:
             self._beats.next_at = now
         self._anti_entropy.update()
@@ -212,11 +217,11 @@ class Heartbeat(Scheduled):
         out: list[Message] = []
         if self._fast:
             out += self._send_beats(schedule)
-            out += self._detector.tick(schedule, self._is_cut_off(schedule.now))
+            out += self._detector.act(schedule, self._is_cut_off(schedule.now))
             out += self._search_for_contacts(schedule)
-        out += self._epochs.tick(schedule)
+        out += self._epochs.act(schedule)
         self._states.expire(schedule)
-        out += self._dissemination.tick(schedule)
+        out += self._dissemination.act(schedule)
         return out + self._update_recipients(schedule)
 
     def _own_beat(self, now: float) -> bytes:
@@ -229,9 +234,8 @@ class Heartbeat(Scheduled):
             second_half = self._beats.second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(now)) if second_half else []
         first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), now)
-        out = self._recipients.send_all(
-            first_half if self._own in self._recipients.members else (), self._own_beat(now)
-        )
+        is_member = self._own in self._recipients.members
+        out = self._recipients.send_all(first_half, self._own_beat(now)) if is_member else []
         self._isolation.update(self._probes.silent_share(now, SILENT_AFTER), now)
         return out + self._anti_entropy.report(now)
 

@@ -1,7 +1,7 @@
 """Floods state updates through the mesh, and refutes those that report this node dead.
 
-`member_states` knows which of two updates wins, and `failure_detector` declares other members dead. Times are monotonic
-seconds.
+An update that is new to this node changes `member_states`, and is passed on to the neighbours. `flap_damping` may delay
+it. `failure_detector` makes the updates about dead members. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.false_death_alarm import FalseDeathAlarm
-from smeg.liveness.flap_damping import HOLD_TIME, FlapDamping
+from smeg.liveness.flap_damping import FlapDamping
 from smeg.liveness.member_states import MAX_INCARNATION, MemberState, MemberStates, StateUpdate, read_update
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.liveness.recipients import Recipients
@@ -51,13 +51,13 @@ class Dissemination:
 
     def update(self, now: float) -> None:
         """The states of members have changed, perhaps by an answer to an epoch."""
-        for member in list(self._recent):
+        for member in self._damping.recently_reported(now):
             if member not in self._states.offline and not self._damping.is_held(member):
-                self._note_alive(member, now)
+                self._damping.refuted(member, now)
         if len(self._states.offline) > PARTITION_DEATHS:
             self._partition_until = now + 2 * self._refresh.interval
 
-    def tick(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
         for update in self._damping.take_expired(schedule):
             self._apply(update, None, now)
@@ -103,7 +103,7 @@ class Dissemination:
             if update.state is MemberState.ALIVE:
                 # The member could not answer the epochs in which it was dead.
                 self._refresh.excuse(update.member)
-                self._note_alive(update.member, now)
+                self._damping.refuted(update.member, now)
             self._enqueue(update, source, now)
 
     def _hold_back(self, update: StateUpdate, source: NodeKey, now: float) -> bool:
@@ -118,15 +118,6 @@ class Dissemination:
             self._enqueue(update, source, now)
         return self._damping.is_held(member)
 
-    def _note_alive(self, member: NodeKey, now: float) -> None:
-        """If the member was reported dead a moment ago, that counts as a flap."""
-        reported_at, update = self._recent.get(member, (now, None))
-        if update is not None and self._states.would_prune(update):
-            del self._recent[member]
-            if now <= reported_at + HOLD_TIME:
-                self._damping.count_refutation(member, now)
-        self._damping.cancel(member)
-
     # Refutation.
 
     def _refute(self, update: StateUpdate, sender: NodeKey, now: float) -> list[Message]:
@@ -136,7 +127,7 @@ class Dissemination:
         self._alarm.count(sender, update.raw, now)
         if self._refresh.epoch > update.last_epoch_alive or update.incarnation >= MAX_INCARNATION:
             # This node's answer to a later epoch refutes the update.
-            return [self._epochs.send_history(sender)] if self._recipients.may_correct(sender, now) else []
+            return []
         epoch = max(self._refresh.epoch, update.epoch)
         after_partition = len(self._states.offline) > PARTITION_DEATHS or now < self._partition_until
         if update.state is MemberState.DEAD and after_partition:
@@ -159,6 +150,8 @@ class Dissemination:
         self._expire_recent(now)
         self._recent.pop(update.member, None)
         self._recent[update.member] = (now, update)
+        if self._states.would_prune(update):
+            self._damping.reported(update.member, now)
 
     def _expire_recent(self, now: float) -> None:
         while self._recent:
@@ -171,7 +164,9 @@ class Dissemination:
         """Send the queued updates to the neighbours, unless the last flood was just now."""
         if not self._queue or now < self._flooded_at + FLOOD_EVERY:
             return []
-        queued, self._queue, self._flooded_at = self._queue.values(), {}, now
+        queued = self._queue.values()
+        self._queue = {}
+        self._flooded_at = now
         sources = {source for _, source in queued}
         to = [key for key in self._recipients.for_news() if sources != {key}]
         return self._send(to, [update for update, _ in queued])

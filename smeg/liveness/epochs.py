@@ -30,8 +30,9 @@ RECONNECTING_NODES = 8
 TO_CLIENTS_AFTER = 0.8
 """The share of the time for answers after which clients get them."""
 FETCH_AFTER = 0.4
+"""The share of the time for answers after which missing ones are requested."""
 FETCH_EVERY = 0.3
-"""The shares of the time for answers after which missing ones are requested, and requested again."""
+"""The share of that time between two requests."""
 
 
 class Epochs:
@@ -114,7 +115,7 @@ class Epochs:
 
     # Time.
 
-    def tick(self, schedule: Schedule) -> list[Message]:
+    def act(self, schedule: Schedule) -> list[Message]:
         """A metered client does nothing here. Its peers answer for it, and send it the deaths."""
         if self._recipients.is_metered:
             return []
@@ -151,27 +152,24 @@ class Epochs:
             self._pass_on_at = now + self._refresh.batch_time
 
     def _pass_on(self) -> list[Message]:
-        epochs, self._unsent, self._pass_on_at = self._unsent, set(), None
+        epochs, self._unsent = self._unsent, set()
+        self._pass_on_at = None
         to = self._recipients.for_answers()
-        if epochs <= {self._refresh.epoch}:
-            to = self._refresh.lacking(to)
         if self._pass_on_to_all:
             self._pass_on_to_all = False
             return self._send([*to, *self._recipients.without_metered(self._recipients.own_clients)], epochs)
-        return self._send(self._choose(to), epochs)
+        return self._send(self._random_few(to), epochs)
 
     def _fetch(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
-        refresh, to = self._refresh, self._recipients.for_answers()
-        # The leader is pruned for missing this one epoch, and some peers may ignore this node. So all of them are
-        # asked.
-        is_urgent = self._leadership.is_challenge_open()
-        if not is_urgent and not refresh.missing_twice() & ~self._offline_bits():
+        refresh = self._refresh
+        is_missing = refresh.missing_twice() & ~self._offline_bits() or self._leadership.is_challenge_open()
+        if not is_missing:
             self._fetch_at = None
             return []
         again = now + FETCH_EVERY * refresh.grace
         self._fetch_at = again if again < refresh.answers_due_at() else None
-        return self._recipients.send_all(to if is_urgent else self._choose(to), refresh.request())
+        return self._recipients.send_all(self._random_few(self._recipients.for_answers()), refresh.request())
 
     def _announce(self, now: float) -> list[Message]:
         """Send the newest epoch to a random neighbour, which replies if it knows a later one. This also connects a
@@ -183,7 +181,8 @@ class Epochs:
     def _reconnect(self, schedule: Schedule) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
         would bring them together."""
-        offline, members = self._states.offline, self._recipients.members
+        offline = self._states.offline
+        members = self._recipients.members
         if not offline:
             self._reconnect_at = None
         elif self._reconnect_at is None:
@@ -196,7 +195,7 @@ class Epochs:
             return []
         return [self.send_history(self._random.choice(peers))]
 
-    def _choose(self, candidates: list[NodeKey]) -> list[NodeKey]:
+    def _random_few(self, candidates: list[NodeKey]) -> list[NodeKey]:
         return self._random.sample(candidates, min(FAN_OUT, len(candidates)))
 
     def send_history(self, to: NodeKey) -> m.SendMember:
@@ -208,4 +207,4 @@ class Epochs:
         return self._send(to, {self._refresh.epoch - 1, self._refresh.epoch})
 
     def _send(self, to: list[NodeKey], epochs: Iterable[int]) -> list[Message]:
-        return self._recipients.send_all(to, self._refresh.message(to, epochs)) if to else []
+        return self._recipients.send_all(to, self._refresh.message(epochs)) if to else []

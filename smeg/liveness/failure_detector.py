@@ -1,10 +1,14 @@
 """Pings silent members, suspects those that time out, and declares a member dead when enough of its observers agree.
 
-A suspicion goes only to the other observers of the member. It takes at least two of them, and half of all observers,
-to declare the member dead. Observers that died recently count towards that half, because they may have died with the
-member. If its host is known to be up, two observers are enough to declare that only its daemon is down.
+1. A member's heartbeats stop. Its observers ping it until its timeout is over (`probes`).
+2. Each observer that has got no answer suspects the member, unless its own line may be down (`local_health`). It sends
+   the suspicion only to the other observers.
+3. It takes at least two of them, and half of all observers, to declare the member dead. Observers that died recently
+   count towards that half, because they may have died with the member.
+4. `dissemination` floods the death to all members, which prune the member.
 
-`probes` has the timeouts. Times are monotonic seconds.
+If the member's host refuses connections (`watched_links`) or answers a ping through the tunnel, two observers are
+enough to declare that only its daemon is down. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -125,7 +129,7 @@ class FailureDetector:
 
     # This node's own evidence.
 
-    def tick(self, schedule: Schedule, is_cut_off: bool) -> list[Message]:
+    def act(self, schedule: Schedule, is_cut_off: bool) -> list[Message]:
         now = schedule.now
         out = self._ping(schedule)
         for key in self._probes.time_out(schedule, is_cut_off):
@@ -137,7 +141,9 @@ class FailureDetector:
 
     def _ping(self, schedule: Schedule) -> list[Message]:
         """Ping the silent members, and alert their other observers."""
-        now, silent, members = schedule.now, self._probes.to_ping(schedule), self._recipients.members
+        now = schedule.now
+        members = self._recipients.members
+        silent = self._probes.to_ping(schedule)
         if not silent:
             return []
         witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []

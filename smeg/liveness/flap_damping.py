@@ -8,6 +8,8 @@ It does not matter who sends the reports, so no member is ever ignored. Times ar
 
 from __future__ import annotations
 
+from math import inf
+
 from smeg.documents.keys import NodeKey
 from smeg.liveness.member_states import StateUpdate
 from smeg.schedule import Schedule
@@ -21,12 +23,25 @@ HOLD_TIME = 2.0
 
 class FlapDamping:
     def __init__(self) -> None:
+        self._reported_at: dict[NodeKey, float] = {}
+        """When each member was last reported dead."""
         self._refuted_at: dict[NodeKey, tuple[float, ...]] = {}
         self._held: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: until when a report is held back, and the report."""
 
-    def count_refutation(self, member: NodeKey, now: float) -> None:
-        self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]
+    def reported(self, member: NodeKey, now: float) -> None:
+        self._reported_at[member] = now
+
+    def recently_reported(self, now: float) -> list[NodeKey]:
+        """The members that were reported dead within `HOLD_TIME`. Older reports are forgotten."""
+        self._reported_at = {member: at for member, at in self._reported_at.items() if now <= at + HOLD_TIME}
+        return list(self._reported_at)
+
+    def refuted(self, member: NodeKey, now: float) -> None:
+        """The member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
+        self._held.pop(member, None)
+        if now <= self._reported_at.pop(member, -inf) + HOLD_TIME:
+            self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]
 
     def is_flapping(self, member: NodeKey, now: float) -> bool:
         times = self._refuted_at.get(member, ())
@@ -38,9 +53,6 @@ class FlapDamping:
     def is_held(self, member: NodeKey) -> bool:
         return member in self._held
 
-    def cancel(self, member: NodeKey) -> None:
-        self._held.pop(member, None)
-
     def take_expired(self, schedule: Schedule) -> list[StateUpdate]:
         """The reports that were not refuted in time."""
         expired = [update for until, update in self._held.values() if schedule.is_due(until)]
@@ -49,5 +61,6 @@ class FlapDamping:
         return expired
 
     def forget(self, member: NodeKey) -> None:
-        self.cancel(member)
+        self._held.pop(member, None)
+        self._reported_at.pop(member, None)
         self._refuted_at.pop(member, None)

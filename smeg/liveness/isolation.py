@@ -2,7 +2,11 @@
 peers until enough have answered.
 
 These contacts get its state updates and answers, too. So the small side stays connected, although its rings lead mostly
-to the other side. Times are monotonic seconds.
+to the other side.
+
+An isolated client also sends heartbeats to a few contacts. Each replies with a heartbeat, which has the current epoch,
+and with the deaths that the client has missed. So the client goes on answering epochs, and finds out which peers watch
+it now. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -23,7 +27,6 @@ EAGER_ROUNDS = 30
 LATER_PINGS = 4
 """A round has `PINGS` pings at first, and `LATER_PINGS` after `EAGER_ROUNDS` rounds."""
 ENOUGH_CONTACTS = 12
-"""contacts."""
 MAX_CONTACTS = 24
 """Includes the members that have found this node by their own pings."""
 CONTACTS_KEPT_FOR = 30.0
@@ -47,18 +50,18 @@ class Isolation:
     def update(self, silent_share: float, now: float) -> None:
         if silent_share >= SILENT_SHARE:
             if not self.is_active:
-                self.since, self._ping_at, self._rounds = now, now, 0
+                self.since = self._ping_at = now
+                self._rounds = 0
         elif self.is_active:
-            self.since, self._ping_at, self._ended_at = None, None, now
+            self.since = self._ping_at = None
+            self._ended_at = now
         elif now > self._ended_at + CONTACTS_KEPT_FOR:
             self.contacts.clear()
 
-    def add_contact(self, key: NodeKey) -> bool:
-        """A member has sent a ping or a pong. Returns whether it is a new contact."""
-        if not self.is_active or key in self.contacts or len(self.contacts) >= MAX_CONTACTS:
-            return False
-        self.contacts.append(key)
-        return True
+    def add_contact(self, key: NodeKey) -> None:
+        """A member has sent a ping or a pong."""
+        if self.is_active and key not in self.contacts and len(self.contacts) < MAX_CONTACTS:
+            self.contacts.append(key)
 
     def forget(self, key: NodeKey) -> None:
         if key in self.contacts:

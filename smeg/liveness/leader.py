@@ -71,7 +71,9 @@ class Leadership:
         self._end_calm(now)
         leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.offline), None)
         if leader != self.leader:
-            self.leader, self._waiting_since, self._challenge = leader, now, None
+            self.leader = leader
+            self._waiting_since = now
+            self._challenge = None
         if leader != self._own:
             self._next_epoch_at = None
         elif self._next_epoch_at is None:

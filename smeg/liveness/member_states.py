@@ -195,7 +195,9 @@ class MemberStates:
 
     def _record_death(self, update: StateUpdate, now: float) -> None:
         key = update.member
-        before, was_offline, was_down = self.death_reports.get(key), key in self.offline, self.is_down(key)
+        before = self.death_reports.get(key)
+        was_offline = key in self.offline
+        was_down = self.is_down(key)
         self.death_reports[key] = update
         self.digest ^= update.digest() ^ (before.digest() if before is not None else 0)
         host_is_back = before is not None and before.state is MemberState.DEAD and key not in self._pruned_in_epoch

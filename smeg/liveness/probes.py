@@ -62,12 +62,14 @@ class Probes:
 
     def update(self, members: Members, now: float) -> None:
         """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
-        self._metered, offline = members.metered, self._states.offline
+        self._metered = members.metered
+        offline = self._states.offline
         self.grant_grace(self._offline_at_last_update - offline, now)
         self._offline_at_last_update = set(offline)
         before, self.watched = self.watched, {}
         for key in members.rings.subjects(self._own, offline):
-            member, is_primary = before.get(key), self._is_primary_for(key, members)
+            member = before.get(key)
+            is_primary = self._is_primary_for(key, members)
             if member is None:
                 last_seen = max(now, self._grace_for_all_until, self._grace_until.get(key, now))
                 member = WatchedMember(last_seen, self._timeout(key), is_primary)
@@ -108,7 +110,8 @@ class Probes:
     def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
         """Another observer has missed this watched member for `silence` seconds."""
         self.watched[key].expect_answer(silence, now)
-        if sum(not member.is_primary and member.silent_since is not None for member in self.watched.values()) > 1:
+        alerted = [each for each in self.watched.values() if not each.is_primary and each.silent_since is not None]
+        if len(alerted) > 1:
             self._expect_answers_from_all(now)
 
     def _expect_answers_from_all(self, now: float) -> None:
@@ -118,7 +121,8 @@ class Probes:
 
     def to_ping(self, schedule: Schedule) -> list[NodeKey]:
         """The silent members that have to be pinged now."""
-        now, due = schedule.now, self._pings_due(schedule)
+        now = schedule.now
+        due = self._pings_due(schedule)
         if any(self.needs_alert(key, now) for key in due):
             self._expect_answers_from_all(now)
             due = self._pings_due(schedule)

@@ -55,35 +55,37 @@ class Recipients:
     def forget(self, key: NodeKey) -> None:
         self._corrected_at.pop(key, None)
 
-    def update(self, silent_peers: frozenset[NodeKey]) -> None:
-        """`silent_peers`: on a client, those of its own peers that have timed out."""
+    def update(self) -> None:
         rings, offline, own = self.members.rings, self._states.offline, self._own
         self.own_clients = tuple(rings.clients_of(own, offline)) if self.is_peer else ()
         self._metered_clients = self.members.metered.intersection(self.own_clients)
-        neighbours, observers = rings.neighbours(own, offline), rings.observers(own, offline)
-        if silent_peers:
-            # The next peers may learn of the deaths before this client does, and then expect its heartbeats.
-            next_peers = rings.upstream(own, offline | silent_peers)
-            neighbours = [key for key in neighbours if key not in silent_peers] + next_peers
-            observers = [*observers, *next_peers]
+        observers = rings.observers(own, offline)
         clients = self.without_metered(self.own_clients)
         self.observers = _distinct(observers, clients)
-        self._primary_observers = (*observers[:PRIMARY_OBSERVERS], *clients) if self.is_peer else self.observers
+        self._primary_observers = (*observers[:PRIMARY_OBSERVERS], *clients)
         is_staggered = self.is_peer and len(observers) > PRIMARY_OBSERVERS
         self.staggered_observers = tuple(observers[1::2]) if is_staggered else ()
-        self.neighbours = list(_distinct(neighbours))
+        self.neighbours = rings.neighbours(own, offline)
         connected = _distinct(self.neighbours, self.observers, self._probes.watched)
         self._connected_peers = [key for key in connected if rings.is_peer(key)]
 
     def for_news(self) -> tuple[NodeKey, ...]:
         return _distinct(self.neighbours, self._isolation.contacts)
 
-    def for_heartbeats(self, only_primary: bool = False) -> tuple[NodeKey, ...]:
-        """A client that has lost its peers does not know who else is dead, and so which peers watch it now. It adds
-        some contacts, which reply with the deaths that they know of."""
-        is_lost_client = self._isolation.is_active and not self.is_peer
-        contacts = self._isolation.contacts[:CLIENT_CONTACTS] if is_lost_client else ()
-        return _distinct(self._primary_observers if only_primary else self.observers, contacts)
+    def for_heartbeats(self) -> tuple[NodeKey, ...]:
+        """An isolated client adds some contacts, for which it is a lost client."""
+        is_isolated_client = self._isolation.is_active and not self.is_peer
+        contacts = self._isolation.contacts[:CLIENT_CONTACTS] if is_isolated_client else ()
+        return _distinct(self.observers, contacts)
+
+    def for_quiet_heartbeats(self) -> tuple[NodeKey, ...]:
+        """In a quiet mesh a peer leaves out the observers that are not primary."""
+        return self._primary_observers if self.is_peer else self.for_heartbeats()
+
+    def is_lost_client(self, sender: NodeKey) -> bool:
+        """Whether the sender of a heartbeat is a client that this node does not watch. Its own peers are dead, behind a
+        partition, or ignore it because its certificate has expired by their clocks."""
+        return sender in self.members and not self.members.rings.is_peer(sender) and sender not in self._probes.watched
 
     def for_answers(self) -> list[NodeKey]:
         """The members with which this node exchanges the answers to epochs."""

@@ -32,8 +32,9 @@ MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
 """Epochs that one message may skip. No honest node skips so many, and a dishonest one cannot use up the numbers."""
 EPOCHS_AT_ONCE = 4
+"""The burst of the rate limit for epochs that others have started."""
 EPOCHS_AN_INTERVAL = 2
-"""How many epochs of others are entered at once, and then in each interval: an honest leader starts one."""
+"""The rate of that limit. An honest leader starts one."""
 MAX_BACKLOG = 64
 """epochs that may be entered at once after a stall."""
 FIRST_EPOCH = 2**40
@@ -69,8 +70,6 @@ class Refresh:
         self._with_unknown_list: set[int] = set()
         self._with_known_list: set[int] = set()
         """The epochs for which answers came that refer to an unknown list of members, and to a known one."""
-        self._known_by: dict[NodeKey, tuple[int, int]] = {}
-        """By neighbour: an epoch, and the answers to it that the neighbour is known to have."""
         self._epoch_limit = Allowance(EPOCHS_AN_INTERVAL / interval, EPOCHS_AT_ONCE)
         """Limits how fast this node enters epochs that others have started."""
 
@@ -96,7 +95,6 @@ class Refresh:
     def _switch_list(self, ranks: Ranks) -> None:
         moves = ranks.since(self.ranks)
         self._lists = [ranks, *[known for known in self._lists if known is not ranks][: KEPT_LISTS - 1]]
-        self._known_by.clear()
         self._answers = {epoch: moves.translate(bits) for epoch, bits in self._answers.items()}
         self._excused = {epoch: moves.translate(bits) for epoch, bits in self._excused.items()}
 
@@ -147,7 +145,8 @@ class Refresh:
     # Answers.
 
     def merge(self, sender: NodeKey, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
-        """Merge answers. Returns the new ones, as epochs and bits by rank. Raises `RemoteError`."""
+        """Merge the answers that `sender` has collected. Returns the new ones, as epochs and bits by rank. Raises
+        `RemoteError`."""
         ranks = self._list_named(tag)
         news: list[tuple[int, int]] = []
         for item in items:
@@ -163,8 +162,6 @@ class Refresh:
             bits = _bits(item[_HEAD.size :], form, ranks)
             if ranks is not self.ranks:
                 bits = self.ranks.since(ranks).translate(bits)
-            if epoch == self.epoch and ranks is self.ranks:
-                self._note_known(sender, bits)
             new = bits & ~self._answers[epoch]
             if new:
                 self._answers[epoch] |= new
@@ -175,7 +172,7 @@ class Refresh:
         return next((ranks for ranks in self._lists if ranks.tag == tag), None)
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
-        """A member that is in an epoch has answered it, whatever its list says. Returns what `merge` does."""
+        """A member that is in an epoch has answered it, whatever its list says. The result is as of `merge`."""
         rank = self.ranks.rank(sender)
         if rank is None or epoch not in self._answers or self._answers[epoch] >> rank & 1:
             return []
@@ -185,19 +182,16 @@ class Refresh:
     def keys(self, bits: int) -> list[NodeKey]:
         return [self.ranks.keys[rank] for rank in ranks_in(bits)]
 
-    def message(self, to: Iterable[NodeKey], epochs: Iterable[int]) -> bytes:
-        """The payload with the answers to these epochs. From now on the receivers are known to have them."""
+    def message(self, epochs: Iterable[int]) -> bytes:
+        """The payload with the answers to these epochs."""
         chosen = sorted(epoch for epoch in epochs if epoch in self._answers)
         items = [_EPOCH.pack(self.epoch) + self.ranks.tag]
         items += [self._packed(epoch) for epoch in chosen]
-        if self.epoch in chosen:
-            for key in to:
-                self._note_known(key, self._answers[self.epoch])
         return pack(Word.REFRESH, items)
 
     def request(self) -> bytes:
         """The payload that asks for answers: it contains none."""
-        return self.message((), ())
+        return self.message(())
 
     def missing_twice(self) -> int:
         """The members that have answered neither the newest epoch nor the one before it, as bits by rank."""
@@ -208,19 +202,7 @@ class Refresh:
 
     def history(self) -> bytes:
         """The payload with all answers that are remembered."""
-        return self.message((), self._answers)
-
-    def lacking(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
-        """The neighbours that may lack answers to the newest epoch."""
-        answers = self._answers.get(self.epoch, 0)
-        return [key for key in neighbours if answers & ~self._answers_known_by(key)]
-
-    def _answers_known_by(self, key: NodeKey) -> int:
-        epoch, bits = self._known_by.get(key, (0, 0))
-        return bits if epoch == self.epoch else 0
-
-    def _note_known(self, key: NodeKey, bits: int) -> None:
-        self._known_by[key] = (self.epoch, self._answers_known_by(key) | bits)
+        return self.message(self._answers)
 
     def _packed(self, epoch: int) -> bytes:
         """The answers to an epoch, in the shortest of the three forms."""
@@ -264,7 +246,7 @@ class Refresh:
         return [key for key in self.keys(self._expected & ~answered) if key != self._own]
 
     def _majority_uses_unknown_list(self, oldest: int, answered: int) -> bool:
-        """Whether most others use a list that this node does not know, so that it cannot judge them."""
+        """Whether most others use a list that this node does not know, so that it cannot read their answers."""
         few = 2 * answered.bit_count() < len(self._members) or not any(
             epoch >= oldest for epoch in self._with_known_list
         )

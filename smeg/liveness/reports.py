@@ -36,9 +36,10 @@ class LivenessReports:
             return []
         self._last_liveness = current
         self._version += 1
-        pruned, down = self._states.pruned, interned(self._states.down)
-        unheard = interned(silent_peers - pruned - down)
-        return [m.LivenessChanged(self._mesh, self._version, epoch, leader, pruned, down, unheard)]
+        pruned = self._states.pruned
+        down = interned(self._states.down)
+        timed_out = interned(silent_peers - pruned - down)
+        return [m.LivenessChanged(self._mesh, self._version, epoch, leader, pruned, down, timed_out)]
 
     def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""

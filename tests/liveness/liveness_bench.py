@@ -139,21 +139,21 @@ class OneCore:
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
-        return self._thinks().pruned
+        return self._view().pruned
 
     @property
     def down(self) -> frozenset[NodeKey]:
-        return self._thinks().down
+        return self._view().down
 
     @property
-    def unheard(self) -> frozenset[NodeKey]:
-        return self._thinks().timed_out_peers
+    def timed_out_peers(self) -> frozenset[NodeKey]:
+        return self._view().timed_out_peers
 
     @property
     def leader(self) -> NodeKey | None:
-        return self._thinks().leader
+        return self._view().leader
 
-    def _thinks(self) -> m.LivenessChanged:
+    def _view(self) -> m.LivenessChanged:
         """The node's current view of the members. If a change is not worked out yet, time passes until it is."""
         due = self.core.next_deadline()
         if due is not None and due <= self.now + UPDATE_EVERY:

@@ -51,7 +51,7 @@ def test_answers_by_an_unknown_list_do_not_count() -> None:
     assert node.pruned == {LAST}
 
 
-def condemned_around_an_odd_one() -> set[tuple[bool, bool]]:
+def prunings_with_one_other_list() -> set[tuple[bool, bool]]:
     """One of twelve nodes has a different member list, for example because its clock is wrong. Returns for each verdict
     whether that node was the observer, and whether it was the subject."""
     known = members(12)
@@ -63,7 +63,7 @@ def condemned_around_an_odd_one() -> set[tuple[bool, bool]]:
 
 
 def test_a_node_with_another_member_list_prunes_nobody_and_is_not_pruned() -> None:
-    assert condemned_around_an_odd_one() == set()
+    assert prunings_with_one_other_list() == set()
 
 
 def test_a_certificate_that_has_expired_by_some_clocks_prunes_nobody_else() -> None:

@@ -33,7 +33,7 @@ def test_an_update_is_flooded_only_to_the_neighbours_on_three_rings() -> None:
 # Updates in one message.
 
 
-def told_within(seconds: float) -> list[int]:
+def batch_sizes_within(seconds: float) -> list[int]:
     """Eight updates arrive within 40 ms. Returns the number of updates in each message that a neighbour gets within so
     many seconds of the first."""
     node = OneCore(SECOND, FORTY)
@@ -46,8 +46,8 @@ def told_within(seconds: float) -> list[int]:
 
 
 def test_the_first_update_is_sent_at_once_and_the_next_are_batched() -> None:
-    assert told_within(0.049) == [1]
-    assert told_within(0.051) == [1, 7]
+    assert batch_sizes_within(0.049) == [1]
+    assert batch_sizes_within(0.051) == [1, 7]
 
 
 # Members that are heard although they are thought dead.

@@ -22,7 +22,7 @@ from tests.liveness.liveness_bench import (
     members,
     run_epochs,
 )
-from tests.liveness.liveness_bench import refresh as told
+from tests.liveness.liveness_bench import refresh as answers
 
 QUICK = Detection(0.5, fast=False)
 """So short an interval that two more epochs begin before one is judged."""
@@ -52,7 +52,7 @@ def epochs_sent_after_absence() -> int:
     node = OneCore(SECOND)
     run_epochs(node, range(1, 41))
     node.emitted.clear()
-    node.receive(told(1, {}), LAST)
+    node.receive(answers(1, {}), LAST)
     ((_, payload),) = node.sent(Word.REFRESH)
     return len(unpack(payload)[1]) - 1
 
@@ -73,14 +73,14 @@ def test_answers_of_a_quarter_of_a_second_are_passed_on_together_and_to_two() ->
     known = members(30)
     keys = list(known)
     node = OneCore(keys[5], known)
-    node.receive(told(1, {1: keys[:3]}, known), keys[0])
+    node.receive(answers(1, {1: keys[:3]}, known), keys[0])
     node.emitted.clear()
     for sender in keys[6:12]:
         node.pass_time(0.04)
-        node.receive(told(1, {1: [sender]}, known), sender)
+        node.receive(answers(1, {1: [sender]}, known), sender)
     assert passed_on(node) == [], "0.24 seconds"
     node.pass_time(0.02)
-    gathered = told(1, {1: [*keys[:3], *keys[5:12]]}, known)
+    gathered = answers(1, {1: [*keys[:3], *keys[5:12]]}, known)
     assert [payload for _, payload in passed_on(node)] == [gathered] * 2
     assert len({to for to, _ in passed_on(node)}) == 2
 

@@ -232,12 +232,12 @@ def test_a_dead_client_is_found_by_its_two_peers() -> None:
     assert bench.false_deaths() == set()
 
 
-def test_a_client_suspects_nobody_and_turns_to_other_peers_when_its_own_are_silent() -> None:
+def test_a_client_suspects_nobody_and_pings_other_peers_when_its_own_are_silent() -> None:
     node = OneCore(CLIENT, detection=FAST)
     own: frozenset[NodeKey] = frozenset(EVERYBODY.rings.upstream(CLIENT))
     node.pass_time(2 * TIMEOUT + 0.5)
     assert node.sent(Word.SUSPECT) == []
-    assert (node.pruned, node.down, node.unheard) == (frozenset(), frozenset(), own)
+    assert (node.pruned, node.down, node.timed_out_peers) == (frozenset(), frozenset(), own)
     node.emitted.clear()
     node.pass_time(BEAT_EVERY)
-    assert {to for to, _ in node.sent(Word.BEAT)} - own
+    assert {to for to, _ in node.sent(Word.PING)} - own

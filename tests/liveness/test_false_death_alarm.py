@@ -37,15 +37,15 @@ def test_the_alarm_names_the_liar_and_ends_when_the_reports_expire() -> None:
     node = OneCore(SECOND, known)
 
     def alarms() -> list[str]:
-        told = [message for message in node.emitted if isinstance(message, m.Alarm | m.AlarmOver)]
-        return [each.problem.message if isinstance(each, m.Alarm) else each.code for each in told]
+        reports = [message for message in node.emitted if isinstance(message, m.Alarm | m.AlarmOver)]
+        return [each.problem.message if isinstance(each, m.Alarm) else each.code for each in reports]
 
     for incarnation in range(FALSE_REPORTS):
         assert alarms() == []
         node.receive(pack(Word.STATE_UPDATES, [StateUpdate(SECOND, incarnation, 0, MemberState.DEAD).raw]), liar)
         node.pass_time(1.0)
     node.pass_time(10.0)
-    (told,) = alarms()
-    assert told.startswith(f"{known[liar].record.name} ")
+    (reports,) = alarms()
+    assert reports.startswith(f"{known[liar].record.name} ")
     node.pass_time(REPORT_WINDOW + 10.0)
-    assert alarms() == [told, ALARM_CODE]
+    assert alarms() == [reports, ALARM_CODE]

@@ -58,7 +58,7 @@ def test_an_isolated_node_pings_64_peers_a_second_and_later_only_a_few() -> None
 def test_pinging_stops_at_twelve_contacts_and_further_contacts_are_limited() -> None:
     isolation = isolated()
     for key in KEYS[:11]:
-        assert isolation.add_contact(key)
+        isolation.add_contact(key)
     assert isolation.to_ping(KEYS, Schedule(100.0)) != []
     isolation.add_contact(KEYS[11])
     assert isolation.to_ping(KEYS, Schedule(102.0)) == []
@@ -97,7 +97,7 @@ def test_a_small_side_becomes_connected_and_a_large_one_soon_stops_pinging() -> 
 
 def test_a_node_that_is_not_isolated_takes_no_contacts() -> None:
     isolation = Isolation(Random(1))
-    assert not isolation.add_contact(KEYS[0])
+    isolation.add_contact(KEYS[0])
     assert isolation.contacts == []
 
 
@@ -122,33 +122,24 @@ def test_a_former_member_is_no_contact() -> None:
     assert isolation.contacts == []
 
 
-def hear_beats(node: OneCore, seconds: float, *senders: NodeKey) -> None:
+def receive_beats(node: OneCore, seconds: float, *senders: NodeKey) -> None:
     for _ in range(int(seconds / 0.5)):
         for sender in senders:
             node.receive(Beat(node.core._refresh.epoch, bytes(8), 0, 0.0).pack(Word.BEAT.value), sender)
         node.pass_time(0.5)
 
 
-def test_a_ping_is_answered_and_a_new_contact_gets_the_recent_epochs() -> None:
+def test_a_ping_is_answered() -> None:
     node = OneCore(SECOND, detection=FAST)
     node.receive(pack(Word.PING, []), LAST)
     assert node.sent() == [(LAST, pack(Word.PONG, []))]
-    hear_beats(node, 1.0, *EVERYBODY)
-    node.pass_time(2.9)
-    assert node.core._isolation.is_active
-    node.emitted.clear()
-    node.receive(pack(Word.PONG, []), LAST)
-    assert [to for to, _ in node.sent(Word.REFRESH)] == [LAST]
-    node.emitted.clear()
-    node.receive(pack(Word.PONG, []), LAST)
-    assert node.sent() == [], "once"
 
 
 def suspected_before_isolation() -> int:
     """The number of members that a node suspects after it suddenly hears nobody, and before it looks for others."""
     known = members(30)
     node = OneCore(list(known)[4], known, detection=FAST)
-    hear_beats(node, 1.0, *known)
+    receive_beats(node, 1.0, *known)
     accused = set[bytes]()
     while not node.core._isolation.is_active:
         node.pass_time(0.1)
@@ -164,7 +155,7 @@ def test_an_isolated_peer_starts_an_epoch_a_little_after_the_interval() -> None:
     """The leader may be on the other side of a partition. The members on this side need answers to find out which of
     them are alive."""
     node = OneCore(THIRD, detection=FAST)
-    hear_beats(node, 1.0, *EVERYBODY)
+    receive_beats(node, 1.0, *EVERYBODY)
     node.receive(refresh(1, {1: EVERYBODY}))
     node.pass_time(1.1 * HB - 0.1)
     assert node.epochs == [1]

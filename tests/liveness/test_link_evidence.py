@@ -93,7 +93,7 @@ def test_for_a_member_that_was_never_reached_all_answers_have_to_be_refusals() -
 
 
 def test_for_a_member_that_was_never_reached_silence_is_no_evidence() -> None:
-    """The member may be in a endpoint from which it can dial others, but where nobody can dial it."""
+    """The member may be in a network from which it can dial others, but where nobody can dial it."""
     assert outcomes(disconnected(A, B), (A, Outcome.SILENT), (B, Outcome.SILENT)) == []
 
 
@@ -131,11 +131,11 @@ def test_evidence_goes_to_every_mesh_that_watches_the_key() -> None:
 def test_a_restored_connection_is_reported_once() -> None:
     """The device starts a handshake for each such message."""
     made = core(A, B)
-    told = made.connected(KEY, A)
+    reports = made.connected(KEY, A)
     made.disconnected(KEY, 10.0)
-    told += made.connected(KEY, B)
-    told += made.connected(KEY, B)
-    assert told == [m.LinkRestored(HOME.id, PEER.key)]
+    reports += made.connected(KEY, B)
+    reports += made.connected(KEY, B)
+    assert reports == [m.LinkRestored(HOME.id, PEER.key)]
     made.disconnected(KEY, 11.0)
     made.set_watched(m.Watched(HOME.id, 2, ()))
     assert made.connected(KEY, A) == []

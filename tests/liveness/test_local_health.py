@@ -10,7 +10,7 @@ from tests.liveness.liveness_bench import HB, Bench, members, received
 from tests.liveness.observing import KNOWN, OWN, SUBJECT, TIMEOUT, Observer
 
 
-def sure_at(*answered: float) -> list[float]:
+def line_works_at(*answered: float) -> list[float]:
     """The times, in tenths of a second, at which a node considers its own line good. `answered`: when it gets
     answers."""
     line, found = LocalHealth(), []
@@ -23,12 +23,12 @@ def sure_at(*answered: float) -> list[float]:
 
 
 def test_silence_counts_while_others_answer_and_have_done_so_for_a_while() -> None:
-    assert sure_at() == []
-    assert sure_at(1.0) == [1.0 + MIN_DURATION], "then the next answer is missing"
-    assert sure_at(1.0, 1.5, 2.0, 2.5)[0] == 1.0 + MIN_DURATION
-    assert sure_at(1.0, 1.5, 2.0, 2.5)[-1] == 2.5 + MAX_GAP
-    assert sure_at(1.0, 1.5, 4.0, 4.5, 5.0)[-1] == 5.0 + MAX_GAP
-    assert 4.5 not in sure_at(1.0, 1.5, 4.0, 4.5, 5.0), "it begins anew after a break"
+    assert line_works_at() == []
+    assert line_works_at(1.0) == [1.0 + MIN_DURATION], "then the next answer is missing"
+    assert line_works_at(1.0, 1.5, 2.0, 2.5)[0] == 1.0 + MIN_DURATION
+    assert line_works_at(1.0, 1.5, 2.0, 2.5)[-1] == 2.5 + MAX_GAP
+    assert line_works_at(1.0, 1.5, 4.0, 4.5, 5.0)[-1] == 5.0 + MAX_GAP
+    assert 4.5 not in line_works_at(1.0, 1.5, 4.0, 4.5, 5.0), "it begins anew after a break"
 
 
 def test_a_suspicion_waits_until_witnesses_have_answered_for_a_while() -> None:

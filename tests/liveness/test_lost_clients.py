@@ -12,7 +12,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE
-from smeg.wire import Word, pack, unpack
+from smeg.wire import Word, pack
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, refresh
 
 FAST = Detection()
@@ -64,7 +64,7 @@ def lost(client: OneCore) -> OneCore:
     return client
 
 
-def beaten_to(client: OneCore) -> set[NodeKey]:
+def heartbeat_receivers(client: OneCore) -> set[NodeKey]:
     return {to for to, _ in client.sent(Word.BEAT)}
 
 
@@ -78,7 +78,7 @@ def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_sil
     client.emitted.clear()
     client.pass_time(1.1 * BEAT_EVERY)
     assert len(others) >= 4
-    assert beaten_to(client) == {*own, *others[:4]}
+    assert heartbeat_receivers(client) == {*own, *others[:4]}
     for _ in range(2):
         for key in own:
             client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
@@ -87,7 +87,7 @@ def test_a_client_sends_heartbeats_to_a_few_contacts_while_its_own_peers_are_sil
     for key in own:
         client.receive(Beat(0, bytes(8), 0, 0.0).pack(Word.BEAT.value), key)
     client.pass_time(1.1 * BEAT_EVERY)
-    assert beaten_to(client) == own
+    assert heartbeat_receivers(client) == own
 
 
 def test_a_client_that_starts_looks_around_before_its_own_peers_have_had_their_time() -> None:
@@ -132,20 +132,6 @@ def test_a_client_whose_peers_have_dropped_it_learns_from_others_that_the_leader
     assert client.leader == leader
 
 
-def test_a_client_that_challenges_the_leader_asks_all_its_contacts_for_the_answer() -> None:
-    """By the clocks of some contacts its certificate may have expired since they answered its ping."""
-    client = OneCore(CLIENT, detection=FAST)
-    client.receive(refresh(1, {1: EVERYBODY}))
-    client.pass_time(2 * FAST.interval)
-    for key in PEERS:
-        client.receive(pack(Word.PONG, []), key)
-    while client.epochs == [1] and client.now < 200.0:
-        client.pass_time(0.1)
-    client.emitted.clear()
-    client.pass_time(GRACE / 2)
-    assert {to for to, payload in client.sent(Word.REFRESH) if len(unpack(payload)[1]) == 1} == set(PEERS)
-
-
 def test_a_client_among_the_contacts_gets_all_answers_once() -> None:
     """The client's own peers are behind a partition. The few answers that reach it by chance would let it think most
     members dead."""
@@ -180,13 +166,24 @@ def test_a_restarted_peer_learns_of_deaths_from_a_client_that_it_does_not_watch(
     for _ in range(60):
         for key, node in nodes.items():
             other = peer if key == CLIENT else CLIENT
-            said = [payload for to, payload in node.sent() if to == other]
+            payloads = [payload for to, payload in node.sent() if to == other]
             node.emitted.clear()
-            for payload in said:
+            for payload in payloads:
                 nodes[other].receive(payload, key)
             node.pass_time(0.1)
     assert nodes[peer].pruned == {key for key in PEERS if key != peer}
     assert nodes[peer].leader == peer
+
+
+def test_a_lost_client_learns_the_epoch_although_it_knows_all_deaths() -> None:
+    """Its own peers ignore it, because its certificate has expired by their clocks. If it missed three epochs, all
+    other members would prune it."""
+    peer = next(key for key in PEERS if key not in EVERYBODY.rings.upstream(CLIENT))
+    node = OneCore(peer, detection=FAST)
+    node.receive(refresh(7, {7: PEERS}), next(key for key in PEERS if key != peer))
+    node.emitted.clear()
+    node.receive(Beat(1, bytes(8), 0, 0.0).pack(Word.BEAT.value), CLIENT)
+    assert [(to, Beat.unpack(payload).epoch) for to, payload in node.sent(Word.BEAT)] == [(CLIENT, 7)]
 
 
 def test_a_lost_client_is_sent_the_deaths_at_a_limited_rate() -> None:

@@ -156,8 +156,8 @@ def test_daemon_down_is_cleared_only_by_an_answer_two_epochs_later() -> None:
     assert states.down == frozenset()
 
 
-def updates(*said: StateUpdate) -> bytes:
-    return pack(Word.STATE_UPDATES, [update.raw for update in said])
+def updates(*payloads: StateUpdate) -> bytes:
+    return pack(Word.STATE_UPDATES, [update.raw for update in payloads])
 
 
 def test_an_update_about_a_member_that_has_answered_since_is_ignored() -> None:
@@ -216,8 +216,8 @@ def test_a_member_that_left_leaves_nothing_behind() -> None:
 
 
 def alive(node: OneCore) -> set[StateUpdate]:
-    said = {raw for _, payload in node.sent(Word.STATE_UPDATES) for raw in unpack(payload)[1]}
-    return {update for update in map(read_update, said) if update.state is MemberState.ALIVE}
+    payloads = {raw for _, payload in node.sent(Word.STATE_UPDATES) for raw in unpack(payload)[1]}
+    return {update for update in map(read_update, payloads) if update.state is MemberState.ALIVE}
 
 
 @pytest.mark.parametrize("kind", [MemberState.DAEMON_DOWN, MemberState.DEAD])
@@ -330,9 +330,9 @@ def test_many_deaths_at_once_are_reported_together() -> None:
         node.now += UPDATE_EVERY / 100
         node.deliver(received(FIRST, updates(StateUpdate(key, 0, 0, MemberState.DEAD))))
     node.pass_time(UPDATE_EVERY)
-    told = [message for message in node.emitted if isinstance(message, m.LivenessChanged)]
+    reports = [message for message in node.emitted if isinstance(message, m.LivenessChanged)]
     assert node.pruned == set(dead)
-    assert len(told) <= 2 < len(dead)
+    assert len(reports) <= 2 < len(dead)
 
 
 # Members that missed an update.

@@ -3,34 +3,16 @@
 from __future__ import annotations
 
 from collections import Counter
-from random import Random
 
 import pytest
 
 from smeg.liveness import epochs
 from smeg.liveness.core import UPDATE_EVERY
-from smeg.liveness.isolation import Isolation
-from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
-from smeg.liveness.probes import Probes
-from smeg.liveness.recipients import Recipients
+from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import Word, pack
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FAST, MESH, SECOND, Bench, OneCore, members, refresh
+from tests.liveness.liveness_bench import FAST, SECOND, Bench, OneCore, members, refresh
 
 KNOWN = members(30)
-
-
-def test_a_client_whose_peers_are_silent_also_sends_heartbeats_to_their_successors() -> None:
-    states = MemberStates(30.0)
-    recipients = Recipients(MESH.id, CLIENT, states, Isolation(Random(1)), Probes(CLIENT, 3.0, states))
-    recipients.set_members(EVERYBODY)
-    recipients.update(frozenset())
-    own = frozenset(recipients.observers)
-    assert len(own) == 2
-    recipients.update(own)
-    # Members that know of the deaths already watch the client in place of its dead peers. The others do not yet.
-    assert set(EVERYBODY.rings.observers(CLIENT, own)) <= set(recipients.observers)
-    assert own <= set(recipients.observers)
-    assert not own & set(recipients.neighbours)
 
 
 # Suspicions.
