@@ -15,7 +15,6 @@ import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import permutations
-from typing import TypedDict
 
 from scenarios.real.hosts import Host, Process, World
 from smeg.errors import LocalError
@@ -34,15 +33,6 @@ heartBeatInterval: 1
 backend: {backend}
 """
 WIREGUARD = {"kernel": "the kernel's WireGuard", "userspace": "wireguard-go (the kernel here has no WireGuard)"}
-
-
-class Member(TypedDict):
-    """One member in the output of `smeg-cli --json members`, with the fields that are needed here."""
-
-    name: str
-    address: str
-    state: str
-    path: str
 
 
 class Failed(Exception):
@@ -75,22 +65,22 @@ def demonstrate(world: World) -> None:
     started = time.monotonic()
     try:
         backend = world.wireguard()
-        say(f"Three hosts on a private network, with {WIREGUARD[backend]}")
+        heading(f"Three hosts on a private network, with {WIREGUARD[backend]}")
         hosts = [world.host(name) for name in NAMES]
         for host in hosts:
             text = CONFIG.format(endpoint=host.address(4), backend=backend)
             (host.folder / "node.yaml").write_text(text)
         daemons = {host.name: start_node(host) for host in hosts}
 
-        say("A mesh, and an invitation to it")
+        heading("A mesh, and an invitation to it")
         make_mesh(hosts)
 
-        say("Every pair talks over the mesh")
-        addresses = {member["name"]: member["address"] for member in members(hosts[0])}
+        heading("Every pair talks over the mesh")
+        addresses = members(hosts[0], "address")
         ping_all(hosts, addresses)
 
         alice, bob, carol = hosts
-        say("A daemon is killed: its host says so, and the others know at once")
+        heading("A daemon is killed: its host refuses connections, and the others know at once")
         show(bob, f"kill -9 {daemons[bob.name].inside_pid}")
         daemons[bob.name].kill9()
         for host in (alice, carol):
@@ -99,22 +89,22 @@ def demonstrate(world: World) -> None:
         print("  its tunnels run on: bob has time to come back")
         ping_all([alice, bob], addresses)
 
-        say("It starts again, and is who it was")
+        heading("It starts again, as the same member")
         start_node(bob)
         for host in (alice, carol):
             wait(host, f"{host.name} sees bob back", partial(sees, host, bob, "alive"))
-        again = {member["name"]: member["address"] for member in members(alice)}
+        again = members(alice, "address")
         if again != addresses:
             raise Failed(bob, f"came back with the address {again[bob.name]}, and had {addresses[bob.name]}")
         print(f"  bob still has {again[bob.name]}")
         ping_all(hosts, addresses)
-        say(f"All of it held, in {time.monotonic() - started:.0f} seconds.")
+        heading(f"All of it held, in {time.monotonic() - started:.0f} seconds.")
     except Failed as failure:
         # Print the log now, because it is deleted with the world.
         print_log(failure.host)
         raise
     if os.environ.get("KEEP") == "1":
-        say("A shell on alice: try `smeg-cli status`. All hosts end with it (exit, or Ctrl-D).")
+        heading("A shell on alice: try `smeg-cli status`. All hosts end with it (exit, or Ctrl-D).")
         alice.spawn_shell()
 
 
@@ -141,7 +131,7 @@ def make_mesh(hosts: Sequence[Host]) -> None:
     for host in others:
         type_in(host, ["smeg-cli", "join-mesh", "-"], stdin=token, redirect=" <token")
     for host in hosts:
-        wait(host, f"{host.name} knows all", partial(knows_all, host, hosts))
+        wait(host, f"{host.name} knows all", partial(knows_all, host))
     print(type_in(first, ["smeg-cli", "members", MESH]), end="")
 
 
@@ -152,21 +142,18 @@ def ping_all(hosts: Sequence[Host], addresses: dict[str, str]) -> None:
         wait(one, f"{other.name} answers", partial(succeeds, one, argv))
 
 
-def members(host: Host) -> list[Member]:
-    """The members that `host` knows. Empty while its daemon does not answer."""
+def members(host: Host, field: str) -> dict[str, str]:
+    """One field of each member that `host` knows, by name. Empty while its daemon does not answer."""
     done = host.run(["smeg-cli", "--json", "members", MESH], check=False)
-    if done.returncode != 0:
-        return []
-    found: list[Member] = json.loads(done.stdout)["members"]
-    return found
+    return {row["name"]: row[field] for row in json.loads(done.stdout).get("members", ())}
 
 
-def knows_all(host: Host, hosts: Sequence[Host]) -> bool:
-    return sorted((m["name"], m["state"]) for m in members(host)) == sorted((other.name, "alive") for other in hosts)
+def knows_all(host: Host) -> bool:
+    return members(host, "state") == dict.fromkeys(NAMES, "alive")
 
 
 def sees(host: Host, other: Host, state: str) -> bool:
-    return any(member["name"] == other.name and member["state"] == state for member in members(host))
+    return members(host, "state").get(other.name) == state
 
 
 def succeeds(host: Host, argv: Sequence[str]) -> bool:
@@ -197,7 +184,7 @@ def wait(host: Host, what: str, condition: Callable[[], bool]) -> None:
     print(f"({time.monotonic() - started:.1f} s)", flush=True)
 
 
-def say(what: str) -> None:
+def heading(what: str) -> None:
     print(f"\n{what}", flush=True)
 
 

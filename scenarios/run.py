@@ -241,14 +241,15 @@ def _replay(path: Path, report: Path | None, quiet: bool) -> int:
     done, status = _play(run, quiet)
     same, words = _compared(recorded, done)
     click.echo(f"{_mark(same)} {words}")
-    return (worst({status} - {FAILED})) if same else FAILED
+    # A run that failed in the same way as the recorded one is a successful replay.
+    return worst({status} - {FAILED}) if same else FAILED
 
 
 def _compared(recorded: run_record.Recorded, done: Play | None) -> tuple[bool, str]:
     """Whether a replay is equal to the recorded run, and a description of the result."""
     if done is None:
         return False, "the run fails before it begins, unlike the recorded one"
-    same = _judged(done) == recorded.verdicts
+    same = tuple((verdict.line, verdict.about, verdict.held) for verdict in done.verdicts) == recorded.verdicts
     if recorded.origin.world == "real":
         verdicts = "the same verdicts" if same else "other verdicts"
         return same, f"it has {verdicts}; two real runs are never identical"
@@ -257,10 +258,6 @@ def _compared(recorded: run_record.Recorded, done: Play | None) -> tuple[bool, s
     pairs = zip(done.marks, recorded.marks, strict=False)
     apart = next((second for second, (one, other) in enumerate(pairs, 1) if one != other), len(recorded.marks))
     return False, f"the run differs from second {apart} on: the code or its version has changed"
-
-
-def _judged(done: Play) -> tuple[tuple[int, str, bool], ...]:
-    return tuple((verdict.line, verdict.about, verdict.held) for verdict in done.verdicts)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import groupby
-from math import exp, lgamma, log
+from math import comb
 
 from scenarios.playing.host_chooser import HostChooser
 from scenarios.playing.observations import Observations
@@ -15,6 +15,7 @@ from scenarios.playing.truth import GroundTruth
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Script
+from scenarios.script.verb import News
 
 MOST_PAIRS = 100
 """pairs of hosts between which packets are checked."""
@@ -22,9 +23,9 @@ NAMED = 3
 """hosts or pairs that a verdict names."""
 NOBODY = "no host matches at this moment"
 NO_OBSERVER = "no host is up that could know it"
-"""Only hosts count whose link is not cut, and that were not paused a moment ago."""
-OF_HOSTS = (*a.GONE, *a.BACK, a.Isolate, a.Flap)
-"""Events after which members are gone or back."""
+"""A host does not count if its link is cut, or if it was paused a moment ago."""
+ABOUT_HOSTS = (News.HOSTS_GONE, News.HOSTS_BACK, News.HOSTS_CUT_OFF)
+"""News that can only be checked in a mesh of these hosts."""
 SELDOM = 1e-4
 """The probability with which chance may exceed `most_by_chance`."""
 Pair = tuple[str, str]
@@ -50,7 +51,7 @@ class Checks:
     """The highest rate so far in messages a second, and the host that sent at this rate."""
 
     def begin(self) -> None:
-        """The meshes are formed and idle."""
+        """Called when the meshes are formed and idle."""
         for host in self.truth.hosts:
             self.addresses[host] = self._own_addresses(host)
         # Hosts that are off have addresses, too. The running members know them.
@@ -94,8 +95,9 @@ class Checks:
                 return self._bounded(check)
             case e.Told(problem, hosts):
                 chosen = self.chooser.stable_hosts(hosts)
-                missing = [host for host in chosen if (host, problem) not in self.observations.problems]
-                return f"{_names(missing)} did not report {problem}" if missing else "" if chosen else NOBODY
+                if missing := [host for host in chosen if (host, problem) not in self.observations.problems]:
+                    return f"{_names(missing)} did not report {problem}"
+                return "" if chosen else NOBODY
             case e.Outage(longest):
                 seconds, what = self.stage.traffic.longest_outage()
                 return what if seconds > longest * self.patience else ""
@@ -105,9 +107,8 @@ class Checks:
     def _converged(self, check: e.Converged) -> str:
         mesh, wrong = self.script.mesh(check.mesh), []
         chosen = set(self.chooser.stable_hosts(check.hosts))
-        hosts = [
-            host for host in self.truth.running_members(mesh) if host in chosen and not self.truth.is_cut_off(host)
-        ]
+        running = self.truth.running_members(mesh)
+        hosts = [host for host in running if host in chosen and not self.truth.is_cut_off(host)]
         if not hosts:
             return f"none of these hosts is up and in {mesh}, with a link that is not cut"
         for _, side in groupby(sorted(hosts, key=self._side), self._side):
@@ -144,7 +145,7 @@ class Checks:
         if index is None or index not in self.chooser.subjects:
             return f"{check.event or 'the event'} has not happened yet"
         action, subjects = self.script.timeline[index].action, self.chooser.subjects[index]
-        if isinstance(action, OF_HOSTS) and not self.truth.members[mesh] & {*subjects}:
+        if action.news in ABOUT_HOSTS and not self.truth.members[mesh] & {*subjects}:
             return f"none of the hosts of this event is in {mesh}"
         undone = self._undone(index, action, subjects)
         if undone:
@@ -159,25 +160,23 @@ class Checks:
 
     def _undone(self, index: int, action: a.Action, subjects: tuple[str, ...]) -> str:
         """Why the result of an event cannot be known any more: it has been undone. Empty if it has not."""
-        if isinstance(action, a.GONE):
+        if action.news is News.HOSTS_GONE:
             back = [host for host in subjects if self.truth.running(host)]
             return f"{_names(back)} came back" if back else ""
-        if isinstance(action, a.BACK):
-            later = [
-                of for number, of in self.chooser.subjects.items() if number > index and self._takes_hosts_down(number)
-            ]
-            gone = [host for host in subjects if not self.truth.running(host) and any(host in of for of in later)]
+        if action.news is News.HOSTS_BACK:
+            taken_down: set[str] = set()
+            for number, hosts in self.chooser.subjects.items():
+                if number > index and self.script.timeline[number].action.news is News.HOSTS_GONE:
+                    taken_down.update(hosts)
+            gone = [host for host in subjects if not self.truth.running(host) and host in taken_down]
             return f"{_names(gone)} went again" if gone else ""
         healed = isinstance(action, a.Partition) and not self.truth.sides
         healed = healed or (isinstance(action, a.Isolate) and not self.truth.mute.issuperset(subjects))
         return "it is healed" if healed else ""
 
-    def _takes_hosts_down(self, index: int) -> bool:
-        return isinstance(self.script.timeline[index].action, a.GONE)
-
     def _unnoticed(self, host: str, mesh: str, action: a.Action, subjects: tuple[str, ...]) -> list[str]:
-        """The hosts of an event of which this host does not know what happened to them."""
-        if isinstance(action, (a.Join, a.Leave, a.Evict)):
+        """The hosts of an event whose new state this host does not know yet."""
+        if action.news is News.MEMBERSHIP:
             new = isinstance(action, a.Join)
             return [one for one in subjects if self.stage.is_member(host, mesh, one) is not new and one != host]
         view, right = self.stage.seen(host, mesh), self.truth.expected_dead(mesh, host)
@@ -194,14 +193,13 @@ class Checks:
                 view = self.stage.seen(host, mesh)
                 leader = view.leader if view is not None and view.leader is not None else "nobody"
                 followed.setdefault(self._side(host), Counter())[leader] += 1
+        members = self.truth.members[mesh]
         wrong = [] if followed else [NO_OBSERVER]
         for side, leaders in followed.items():
             (leader, _), *others = leaders.most_common()
             if others:
                 wrong.append(" and ".join(f"{count} follow {name}" for name, count in leaders.most_common(NAMED)))
-            elif (
-                leader not in self.truth.members[mesh] or not self.truth.can_send(leader) or self._side(leader) != side
-            ):
+            elif leader not in members or not self.truth.can_send(leader) or self._side(leader) != side:
                 wrong.append(f"all follow {leader}")
         return _summary(wrong)
 
@@ -212,9 +210,9 @@ class Checks:
     def _same_address(self, check: e.SameAddress) -> str:
         """A host that has left a mesh, or has only just come back, needs no address there."""
         wrong, compared = [], 0
-        for host in self.chooser.stable_hosts(check.hosts):
-            now = self._own_addresses(host) if self.truth.running(host) else {}
-            for mesh, before in self.addresses[host].items() if self.truth.running(host) else ():
+        for host in filter(self.truth.running, self.chooser.stable_hosts(check.hosts)):
+            now = self._own_addresses(host)
+            for mesh, before in self.addresses[host].items():
                 has = now.get(mesh, "none")
                 if host in self.truth.members[mesh] and (mesh in now or self.truth.settled(host, self.stage.now)):
                     compared += 1
@@ -223,7 +221,8 @@ class Checks:
         return _summary(wrong) if compared else "none of these hosts is up, a member, and had an address"
 
     def _bounded(self, check: e.Bounded) -> str:
-        wrong, memory = [], self.stage.largest_memory()
+        wrong = []
+        memory = self.stage.largest_memory()
         deepest = self.stage.deepest_queue()
         if deepest > check.queue:
             wrong.append(f"{deepest} messages waited for one actor")
@@ -237,7 +236,7 @@ class Checks:
     def sample(self) -> None:
         """Measures what hosts send. This has to be done regularly, because `bounded` is about the highest rate of the
         whole run."""
-        if not self._limits_rate():
+        if not any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks()):
             return
         now, sent = self.stage.now, self.stage.sent()
         while len(self._sent) > 1 and self._sent[1][0] <= now - e.RATE_WINDOW:
@@ -248,9 +247,6 @@ class Checks:
         if now >= since + e.RATE_WINDOW:
             most, host = max((messages - before.get(host, (0, 0))[0], host) for host, (messages, _) in sent.items())
             self._busiest = max(self._busiest, (most / (now - since), host))
-
-    def _limits_rate(self) -> bool:
-        return any(isinstance(one, e.Bounded) and one.rate for _, one in self.script.actions_and_checks())
 
     # Packets.
 
@@ -361,16 +357,10 @@ def most_by_chance(draws: int, choices: int, seldom: float = SELDOM) -> int:
     More than that has a probability of less than `seldom`. With few draws, only an extreme result means anything."""
     if choices < 2:
         return draws
-    beyond = 0.0
+    outcomes = 0
     for count in range(draws, -1, -1):
-        # This is the sum over all choices. The probability that any of them gets so many is never higher.
-        beyond += choices * _binomial(draws, count, 1 / choices)
-        if beyond >= seldom:
+        # This is the sum over all choices. It is never less than the outcomes in which any of them gets so many.
+        outcomes += choices * comb(draws, count) * (choices - 1) ** (draws - count)
+        if outcomes / choices**draws >= seldom:
             return count
     return draws
-
-
-def _binomial(draws: int, count: int, share: float) -> float:
-    """The probability that one choice gets exactly `count` draws."""
-    log_combinations = lgamma(draws + 1) - lgamma(count + 1) - lgamma(draws - count + 1)
-    return exp(log_combinations + count * log(share) + (draws - count) * log(1 - share))

@@ -1,7 +1,8 @@
 """Plays a script on a stage: carries out the timeline, and comes to a verdict for each expectation.
 
-This is the same for every world. Events happen one after another. The later parts of an event (the next host, the end
-of a fault) wait in a queue.
+This is the same for every world. Time passes in steps of `STEP`. When the next event is due, `HostChooser` finds its
+hosts, and the event becomes acts in a queue: one for each turn of a host, and one with `undo` for the end of a fault.
+The stage carries out each act, and `GroundTruth` records it. `Checks.failure` says whether a check passes now.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from scenarios.playing.verdicts import Play, PlayedEvent, Verdict
 from scenarios.script import actions as a
 from scenarios.script.expectations import OF_ALL_TIME
 from scenarios.script.model import Event, Expectation, Script, When
-from scenarios.script.selectors import Selection
+from scenarios.script.verb import LastingFault
 from smeg.errors import LocalError
 
 STEP = 0.1
@@ -53,7 +54,7 @@ class Director:
         """`patience` stretches all time limits, but not the events. `enough`: whether a verdict ends the run. Then
         expectations without a verdict get none."""
         self._script = script
-        self._enough = enough
+        self._ends_run = enough
         self._aborted = False
         self._stage = stage
         self._report = progress
@@ -67,7 +68,7 @@ class Director:
         """The events that have not happened yet, each with its index in the timeline."""
         self._queue: list[tuple[float, int, PlannedAct, int]] = []
         self._order = count()
-        self._newest: dict[tuple[type[a.Action], str], int] = {}
+        self._newest_fault: dict[tuple[type[a.Action], str], int] = {}
         """The last event of each kind of fault that ends by itself, by kind and host. The host is empty if the fault is
         one of the whole network."""
         self._ends_at: dict[int, float] = {}
@@ -75,18 +76,16 @@ class Director:
         self._played: list[PlayedEvent] = []
         self._verdicts: dict[int, Verdict] = {}
         """By index in the list of expectations."""
-        self._failed: list[Verdict] = []
+        self._impossible: list[Verdict] = []
         """Verdicts about events that could not be carried out."""
-        self._last_at = 0.0
-        """When the last event was over, or will be."""
-        self._quiet_since = 0.0
-        """When something was last done."""
+        self._last_event_ends_at = 0.0
+        self._last_act_at = 0.0
         self._waits_since: float | None = None
         """Since when the next event has been waiting for its `after`."""
         self._condition_met_at: float | None = None
         """When that check passed."""
-        self._started: dict[str, tuple[int, int]] = {}
-        """The messages and bytes that each host had sent when the timeline began."""
+        self._sent_at_start: dict[str, tuple[int, int]] = {}
+        """By host: messages and bytes."""
 
     def play(self) -> Play:
         """Play the whole script. Raises `LocalError` if the world itself fails."""
@@ -95,7 +94,7 @@ class Director:
         stage.set_up(self._observations)
         self._checks.begin()
         self._series.begin()
-        self._started = stage.sent()
+        self._sent_at_start = stage.sent()
         self._report(0.0, "all is at rest")
         self._check_always()
         check_at, progress_at = CHECK_INTERVAL, PROGRESS
@@ -122,12 +121,12 @@ class Director:
     @property
     def began(self) -> bool:
         """Whether the meshes were formed and idle, so that the timeline could begin."""
-        return bool(self._started)
+        return bool(self._sent_at_start)
 
     def aborted(self, why: str) -> Play:
         """The result of the run until the world failed. This failure is part of it."""
         line = self._played[-1].line if self._played else 1
-        self._failed.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
+        self._impossible.append(Verdict(line, "run: goes on to its end", False, round(self._stage.now, 6), why))
         return self._finish()
 
     # The timeline.
@@ -137,13 +136,13 @@ class Director:
             return True
         if self._upcoming or self._queue or any(self._pending()):
             return False
-        return self._stage.now >= self._quiet_since + self._script.lasts
+        return self._stage.now >= self._last_act_at + self._script.lasts
 
     def _is_due(self, event: Event) -> bool:
         now = self._stage.now
         if event.at is not None:
             return now >= event.at - STEP / 2
-        if now < self._last_at:
+        if now < self._last_event_ends_at:
             return False
         if event.after is not None and self._condition_met_at is None:
             if self._waits_since is None:
@@ -151,22 +150,19 @@ class Director:
             if self._checks.failure(event.after):
                 return False
             self._condition_met_at = now
-        since = self._last_at if self._condition_met_at is None else self._condition_met_at
+        since = self._last_event_ends_at if self._condition_met_at is None else self._condition_met_at
         return now >= since + event.wait - STEP / 2
 
     def _begin_event(self, index: int, event: Event) -> None:
         self._waits_since = self._condition_met_at = None
         now, action = self._stage.now, event.action
-        hosts = self._hosts(action)
+        hosts = self._checks.chooser.hosts(action.selection) if action.selection is not None else ()
         self._report(now, f"{event.name}: {_describe(event, hosts)}")
         self._checks.chooser.subjects[index] = hosts
         self._played.append(PlayedEvent(round(now, 6), index, event.line, event.name, hosts))
-        self._ends_at[index] = self._last_at = now
-        every = float(getattr(action, "every", 0.0))
-        if every and len(hosts) > 1:
-            acts = [(now + number * every, self._act(action, (host,))) for number, host in enumerate(hosts)]
-        else:
-            acts = [(now, self._act(action, hosts))]
+        self._ends_at[index] = self._last_event_ends_at = now
+        turns = [(host,) for host in hosts] if action.stagger and hosts else [hosts]
+        acts = [(now + number * action.stagger, self._act(action, turn)) for number, turn in enumerate(turns)]
         why = self._obstacle(index, event, hosts, acts[0][1])
         if why:
             self._fail_event(event, why)
@@ -179,7 +175,7 @@ class Director:
         """Why an event cannot be carried out. Empty if it can."""
         now, action = self._stage.now, event.action
         by_founder = isinstance(action, a.Rules) and action.hosts == a.FOUNDER
-        if not hosts and hasattr(action, "hosts") and not by_founder:
+        if not hosts and action.selection is not None and not by_founder:
             return NOBODY
         late = event.at is not None and now > event.at + CHECK_INTERVAL * self._patience
         if late and self._script.timeline[index - 1].at is None:
@@ -200,10 +196,6 @@ class Director:
             case a.Join(mesh=mesh) if self._truth.are_in(mesh, hosts):
                 return "all of these hosts are members already"
         return ""
-
-    def _hosts(self, action: a.Action) -> tuple[str, ...]:
-        chosen = getattr(action, "hosts", None)
-        return self._checks.chooser.hosts(Selection(chosen)) if chosen is not None else ()
 
     def _act(self, action: a.Action, hosts: tuple[str, ...]) -> PlannedAct:
         chooser = self._checks.chooser
@@ -232,9 +224,9 @@ class Director:
         # An event is over with its last part. The end of a fault does not count as one, because the fault takes effect
         # at once.
         self._ends_at[event] = max(self._ends_at[event], parts[-1][0])
-        self._last_at = max(self._last_at, self._ends_at[event])
-        if (lasts := getattr(action, "lasts", 0.0)) and not isinstance(action, a.Flap):
-            parts.append((at + lasts, replace(act, undo=True)))
+        self._last_event_ends_at = max(self._last_event_ends_at, self._ends_at[event])
+        if action.duration and not isinstance(action, a.Flap):
+            parts.append((at + action.duration, replace(act, undo=True)))
         for when, part in parts:
             heapq.heappush(self._queue, (when, next(self._order), part, event))
 
@@ -244,17 +236,17 @@ class Director:
             self._do(act, event)
 
     def _do(self, act: PlannedAct, event: int) -> None:
-        self._quiet_since = self._stage.now
-        if isinstance(act.action, a.ONE_AT_A_TIME):
+        self._last_act_at = self._stage.now
+        if isinstance(act.action, LastingFault):
             kind, whole = type(act.action), ("",)
             if act.undo:
                 # A fault that began later goes on.
-                mine = [host for host in act.hosts or whole if self._newest[kind, host] == event]
+                mine = [host for host in act.hosts or whole if self._newest_fault[kind, host] == event]
                 if not mine:
                     return
                 act = replace(act, hosts=tuple(mine) if act.hosts else ())
             else:
-                self._newest.update(dict.fromkeys([(kind, host) for host in act.hosts or whole], event))
+                self._newest_fault.update(dict.fromkeys([(kind, host) for host in act.hosts or whole], event))
         try:
             if not isinstance(act.action, a.Traffic):
                 self._stage.do(act)
@@ -271,10 +263,10 @@ class Director:
     def _fail_event(self, event: Event, why: str) -> None:
         now = self._stage.now
         self._report(now, f"{event.name} is impossible: {why}")
-        self._failed.append(Verdict(event.line, event.name, False, round(now, 6), f"this was impossible: {why}"))
+        self._impossible.append(Verdict(event.line, event.name, False, round(now, 6), f"this was impossible: {why}"))
 
     def _give_up(self) -> None:
-        """The check that an event waits for does not pass."""
+        """End the timeline, because the check that the next event waits for does not pass."""
         _, first = self._upcoming[0]
         wrong = self._checks.failure(first.after) if first.after is not None else "its time did not come"
         within = f"within {CONDITION_TIMEOUT * self._patience:g} s"
@@ -332,24 +324,22 @@ class Director:
         now = self._stage.now
         verdict = Verdict(one.line, one.about, held, round(now, 6), what, round(since, 6))
         self._verdicts[index] = verdict
-        self._aborted = self._aborted or self._enough(verdict)
+        self._aborted = self._aborted or self._ends_run(verdict)
         if not held:
             self._report(now, f"{one.text} does not hold: {what}")
         elif one.when is When.EVENTUALLY:
             self._report(now, f"{one.text}: {what}")
 
-    # Ending.
-
     def _finish(self) -> Play:
         verdicts = [self._verdicts[index] for index in sorted(self._verdicts)]
         sent = {
-            host: (messages - self._started[host][0], volume - self._started[host][1])
+            host: (messages - self._sent_at_start[host][0], volume - self._sent_at_start[host][1])
             for host, (messages, volume) in self._stage.sent().items()
         }
         self._series.end()
         return Play(
             round(self._stage.now, 6),
-            (*verdicts, *self._failed),
+            (*verdicts, *self._impossible),
             tuple(self._played),
             self._truth.hosts,
             sent,

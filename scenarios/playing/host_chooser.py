@@ -28,21 +28,21 @@ class HostChooser:
 
     def hosts(self, selection: Selection) -> tuple[str, ...]:
         """The hosts that any of these selectors means, in order and without duplicates."""
-        found = dict.fromkeys(host for selector in selection for host in self._meant(selector))
+        found = dict.fromkeys(host for selector in selection for host in self._resolve(selector))
         return tuple(found)
 
     def stable_hosts(self, selection: Selection) -> tuple[str, ...]:
-        """The same for a check. Hosts that were drawn stay the same until one of them is not running. Otherwise a check
-        could pass merely because other hosts are drawn each time."""
-        found = dict.fromkeys(host for selector in selection for host in self._kept(selector))
+        """Like `hosts`, for a check. Hosts that were drawn stay the same until one of them is not running. Otherwise
+        a check could pass merely because other hosts are drawn each time."""
+        found = dict.fromkeys(host for selector in selection for host in self._resolve_stable(selector))
         return tuple(found)
 
-    def _kept(self, selector: Selector) -> Iterable[str]:
+    def _resolve_stable(self, selector: Selector) -> Iterable[str]:
         if not isinstance(selector, (s.Part, s.Some, s.BridgeBetween)):
-            return self._meant(selector)
+            return self._resolve(selector)
         drawn = self._drawn.get(id(selector), ())
         if not drawn or not all(self._truth.running(host) for host in drawn):
-            drawn = self._drawn[id(selector)] = tuple(self._meant(selector))
+            drawn = self._drawn[id(selector)] = tuple(self._resolve(selector))
         return drawn
 
     def sides(self, sides: Iterable[Selection]) -> tuple[tuple[str, ...], ...]:
@@ -72,7 +72,7 @@ class HostChooser:
         mesh = self._script.mesh(mesh)
         return most_followed(self._stage.seen(host, mesh) for host in self._truth.running_members(mesh))[0]
 
-    def _meant(self, selector: Selector) -> Iterable[str]:
+    def _resolve(self, selector: Selector) -> Iterable[str]:
         truth = self._truth
         match selector:
             case s.Everyone():

@@ -7,50 +7,45 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Protocol
 
-from scenarios.playing.stage import PlannedAct
+from scenarios.playing.stage import Observer
 from scenarios.script import actions as a
 from scenarios.script.model import Script
+from scenarios.script.verb import Command
 from smeg.errors import LocalError
 
-COMMAND_VERBS = (a.Invite, a.Join, a.Leave, a.Evict, a.MakeAdmin, a.Rules)
 RULES = {True: "allow: [{from: all}]", False: "allow: []"}
 """The texts of the rules that a script gives to a mesh, by whether they allow everything."""
-Tokens = Mapping[str, str]
-"""An invitation: a token for each role, because a token is valid for one role only."""
 OnResult = Callable[[Mapping[str, Any] | None], None]
 """Gets the result of a command, or None if it was refused."""
 
 
-class Daemons(Protocol):
-    def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
+class Request(Protocol):
+    def __call__(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
         """Send a command without waiting. Raises `LocalError` if it is refused at once. A later refusal is reported to
         the observer."""
 
-    def noticed(self, host: str, what: str) -> None:
-        """Report a refusal to the observer."""
-
 
 class Invitations:
-    """The newest invitation to each mesh, and the callbacks that wait for one that is still being made."""
+    """The token of the newest invitation to each mesh, and the callbacks that wait for one that is still being made."""
 
     def __init__(self) -> None:
-        self._newest: dict[str, Tokens] = {}
+        self._newest: dict[str, str] = {}
         self._pending: Counter[str] = Counter()
-        self._waiting: dict[str, list[Callable[[Tokens], None]]] = {}
+        self._waiting: dict[str, list[Callable[[str], None]]] = {}
 
     def requested(self, mesh: str) -> None:
         self._pending[mesh] += 1
 
-    def answered(self, mesh: str, tokens: Tokens | None) -> None:
-        """`tokens` is None if the invitation was refused."""
+    def answered(self, mesh: str, token: str | None) -> None:
+        """`token` is None if the invitation was refused."""
         self._pending[mesh] -= 1
-        if tokens is not None:
-            self._newest[mesh] = tokens
+        if token is not None:
+            self._newest[mesh] = token
         if not self._pending[mesh]:
             for use in self._waiting.pop(mesh, []):
                 self.use(mesh, use)
 
-    def use(self, mesh: str, use: Callable[[Tokens], None]) -> bool:
+    def use(self, mesh: str, use: Callable[[str], None]) -> bool:
         """Call `use` with the newest invitation: at once, or as soon as none is pending any more. Returns False if
         there is none and none is pending."""
         if self._pending[mesh]:
@@ -61,54 +56,50 @@ class Invitations:
 
 
 class MeshCommands:
-    def __init__(self, script: Script, nodes: int, daemons: Daemons, roles: Mapping[str, str]) -> None:
-        """`roles`: by host, the role of the token with which it joins."""
+    def __init__(self, script: Script, nodes: int, request: Request, observer: Observer) -> None:
         self._script = script
         self._founders = script.founders(nodes)
-        self._daemons = daemons
-        self._roles = roles
+        self._request = request
+        self._observer = observer
         self._invitations = Invitations()
 
-    def do(self, act: PlannedAct) -> None:
-        """Raises `LocalError` if a command is refused at once."""
-        request, mesh = self._daemons.request, self._script.mesh(getattr(act.action, "mesh", ""))
+    def do(self, command: Command, hosts: tuple[str, ...]) -> None:
+        """Raises `LocalError` if the command is refused at once."""
+        mesh = self._script.mesh(command.mesh)
         founder = self._founders[mesh]
-        match act.action:
+        match command:
             case a.Invite(uses, _, expires):
                 self._invite(mesh, uses, expires, partial(self._invitations.answered, mesh))
                 self._invitations.requested(mesh)
             case a.Join():
-                join = partial(self._join, act.hosts)
+                join = partial(self._join, hosts)
                 if not self._invitations.use(mesh, join):
-                    self._invite(mesh, len(act.hosts), a.AN_HOUR, lambda tokens: join(tokens) if tokens else None)
+                    self._invite(mesh, len(hosts), a.AN_HOUR, lambda token: join(token) if token else None)
             case a.Leave():
-                for host in act.hosts:
-                    request(host, "leave-mesh", mesh=mesh)
-            case a.Evict() | a.MakeAdmin():
-                for host in act.hosts:
-                    request(founder, "evict" if isinstance(act.action, a.Evict) else "admin-add", mesh=mesh, node=host)
+                for host in hosts:
+                    self._request(host, "leave-mesh", mesh=mesh)
+            case a.Evict():
+                for host in hosts:
+                    self._request(founder, "evict", mesh=mesh, node=host)
+            case a.MakeAdmin():
+                for host in hosts:
+                    self._request(founder, "admin-add", mesh=mesh, node=host)
             case a.Rules(allow):
-                admin = act.hosts[0] if act.hosts else founder
-                request(admin, "rules-apply", mesh=mesh, text=RULES[allow], names={}, replace=True)
+                admin = hosts[0] if hosts else founder
+                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], names={}, replace=True)
 
-    def _invite(self, mesh: str, uses: int, expires: float, then: Callable[[Tokens | None], None]) -> None:
-        """`then` is called with None if a token was refused."""
-        roles = sorted(set(self._roles.values()))
-        results: dict[str, Mapping[str, Any] | None] = {}
+    def _invite(self, mesh: str, uses: int, expires: float, then: Callable[[str | None], None]) -> None:
+        """`then` is called with the token, or with None if the invitation was refused. Clients can use it, too."""
 
-        def answered(role: str, result: Mapping[str, Any] | None) -> None:
-            results[role] = result
-            if len(results) == len(roles):
-                tokens = {role: result["token"] for role, result in results.items() if result is not None}
-                then(tokens if len(tokens) == len(roles) else None)
+        def answered(result: Mapping[str, Any] | None) -> None:
+            then(None if result is None else result["token"])
 
-        for role in roles:
-            arguments = {"mesh": mesh, "uses": uses, "role": role, "expires": round(expires)}
-            self._daemons.request(self._founders[mesh], "invite", partial(answered, role), **arguments)
+        founder = self._founders[mesh]
+        self._request(founder, "invite", answered, mesh=mesh, uses=uses, role="peer", expires=round(expires))
 
-    def _join(self, hosts: tuple[str, ...], tokens: Tokens) -> None:
+    def _join(self, hosts: tuple[str, ...], token: str) -> None:
         for host in hosts:
             try:
-                self._daemons.request(host, "join-mesh", token=tokens[self._roles[host]])
+                self._request(host, "join-mesh", token=token)
             except LocalError as error:
-                self._daemons.noticed(host, error.problem.code)
+                self._observer.noticed(host, error.problem.code)

@@ -14,7 +14,7 @@ MOST_NOTES = 1000
 
 
 class Observations:
-    """An `Observer`."""
+    """Implements `Observer` of `stage.py`."""
 
     def __init__(self, truth: GroundTruth, stage: Stage) -> None:
         self._truth = truth

@@ -158,21 +158,14 @@ def read(path: Path) -> Recorded:
             raise LocalError("bad-record", f"{path} is larger than {MAX_RECORD} bytes", "see `run --report`")
         fields = orjson.loads(path.read_bytes())
     except OSError as error:
-        raise LocalError("record-unreadable", f"cannot read {path}: {error}", "give an existing file") from error
+        raise LocalError("record-unreadable", f"cannot read {path}: {error}", "name a file that exists") from error
     except orjson.JSONDecodeError as error:
-        raise LocalError(
-            "bad-record", f"{path} is not JSON: {error}", "give what `run --report` has written"
-        ) from error
+        raise LocalError("bad-record", f"{path} is not JSON: {error}", "see `run --report`") from error
     try:
         if fields["form"] != FORM:
             raise LocalError("bad-record", f"{path} has the form {fields['form']!r}", f"this version reads {FORM}")
-        return Recorded(
-            _origin(fields),
-            tuple(
-                (_typed(one["line"], int), _typed(one["about"], str), one["held"] is True) for one in fields["verdicts"]
-            ),
-            tuple(_typed(mark, str) for mark in fields["marks"]),
-        )
+        verdicts = ((_typed(v["line"], int), _typed(v["about"], str), v["held"] is True) for v in fields["verdicts"])
+        return Recorded(_origin(fields), tuple(verdicts), tuple(_typed(mark, str) for mark in fields["marks"]))
     except (KeyError, TypeError, ValueError) as error:
         raise LocalError("bad-record", f"{path} is not the record of a run: {error!r}", "see `run --report`") from error
 

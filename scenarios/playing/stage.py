@@ -1,4 +1,4 @@
-"""The world in which a scenario is played, as the director sees it: what can be done there, and what can be observed.
+"""`Stage` is the interface of the world in which a script is played: its actions and its observations.
 
 A script can be played in two worlds. Before the run, `limits` lists what a world cannot do or observe. Hosts have the
 names that the script gives them. Times are seconds since the meshes were formed and idle.
@@ -64,8 +64,6 @@ def most_followed(views: Iterable[DaemonView | None]) -> tuple[str | None, int]:
 
 @dataclass(frozen=True, slots=True)
 class PacketPath:
-    """The path of a packet."""
-
     hosts: tuple[str, ...]
     """The sender, followed by each host that got the packet."""
     arrived: bool
@@ -107,8 +105,6 @@ class Stage(Protocol):
 
     def close(self) -> None: ...
 
-    # Observations.
-
     def seen(self, host: str, mesh: str) -> DaemonView | None:
         """A daemon's view of a mesh. None if it is not up, or not in that mesh."""
 
@@ -129,7 +125,7 @@ class Stage(Protocol):
         out."""
 
     def traceroutes(self, pairs: Sequence[tuple[str, str]]) -> list[PacketPath]:
-        """The same with all hosts that relay the packets."""
+        """Like `ping_pairs`, but with all hosts that relay the packets."""
 
     def path(self, sender: str, to: str) -> str:
         """How `sender` reaches `to`, as its daemon shows it to people: `direct`, `relay`, `tcp` or `none`."""

@@ -10,7 +10,11 @@ import click
 
 from smeg.errors import LocalError
 
-HELD, FAILED, IMPOSSIBLE, BEYOND = 0, 1, 2, 3
+HELD = 0
+FAILED = 1
+IMPOSSIBLE = 2
+BEYOND = 3
+"""This world or this machine cannot do what a script needs."""
 INTERRUPTED = 130
 """As in shells: 128 plus the number of SIGINT."""
 UNABLE = "beyond-this-world"

@@ -60,12 +60,13 @@ class TimeSeries:
         """The time, the index of an event, and whether it was undone then."""
         self.samples: list[Sample] = []
         self._states: dict[str, str] = {}
-        self._every, self._skipped = 1, 0
+        self._seconds_per_sample = 1
+        self._skipped = 0
         self._sent: dict[str, tuple[int, int]] = {}
         self._sampled_at = 0.0
 
     def begin(self) -> None:
-        """The meshes are formed and idle."""
+        """Called when the meshes are formed and idle."""
         self.before = {host: self._host_sample(host) for host in self._truth.hosts}
         self._states = {host: sample.state for host, sample in self.before.items()}
         self._sent = self._stage.sent()
@@ -75,7 +76,7 @@ class TimeSeries:
         self.after = {host: self._host_sample(host) for host in self._truth.hosts}
 
     def done(self, act: PlannedAct, event: int, now: float) -> None:
-        """An action was carried out. `event` is the index of its event in the timeline."""
+        """Record an action that was carried out. `event` is the index of its event in the timeline."""
         if len(self.acts) < MAX_CHANGES:
             self.acts.append((round(now, 6), event, act.undo))
         # Certificates expire when all clocks say so. So one clock may end the membership of hosts whose clocks jumped
@@ -87,9 +88,9 @@ class TimeSeries:
             self._states[host] = state
 
     def sample(self) -> None:
-        """Another second is over."""
+        """Called once a second."""
         self._skipped += 1
-        if self._skipped >= self._every:
+        if self._skipped >= self._seconds_per_sample:
             self._take_sample(self._stage.now)
 
     def record(self) -> dict[str, Any]:
@@ -120,7 +121,7 @@ class TimeSeries:
         for one, other in zip(later[::2], later[1::2], strict=True):
             sums = one.messages + other.messages, one.volume + other.volume
             self.samples.append(Sample(other.at, *sums, max(one.busiest, other.busiest), other.meshes))
-        self._every *= 2
+        self._seconds_per_sample *= 2
 
     def _mesh_sample(self, mesh: str) -> MeshSample:
         running, members = self._truth.running_members(mesh), self._truth.members[mesh]

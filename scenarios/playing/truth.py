@@ -13,13 +13,14 @@ from math import inf
 from scenarios.playing.stage import PlannedAct
 from scenarios.script import actions as a
 from scenarios.script.model import Begins, Script
+from scenarios.script.verb import LastingFault, Verb
 
 SETTLES = 5.0
 """seconds after a host or its link came back for which others may still think the host dead."""
 CLIENT_FAILOVER = 5.0
 """additional seconds for a client. The peers that it used may be gone, and it tries others only then."""
 WAKE_GRACE = 10.0
-"""seconds after a pause for which its own view does not count."""
+"""seconds after a pause for which the view of the host does not count."""
 
 
 class HostState(Enum):
@@ -45,7 +46,8 @@ _TRANSITIONS: dict[type[a.Action], tuple[frozenset[HostState], HostState]] = {
 class GroundTruth:
     def __init__(self, script: Script, nodes: int, patience: float = 1.0) -> None:
         """`patience` stretches the times for which others may still be wrong."""
-        self._settles, self._wake_grace = SETTLES * patience, WAKE_GRACE * patience
+        self._settles = SETTLES * patience
+        self._wake_grace = WAKE_GRACE * patience
         self._client_failover = CLIENT_FAILOVER * patience
         self.groups = dict(script.names(nodes))
         self.hosts = tuple(self.groups)
@@ -62,10 +64,8 @@ class GroundTruth:
         """Hosts whose outgoing messages are dropped."""
         self._deaf: set[str] = set()
         """Hosts whose incoming messages are dropped."""
-        self._cut: set[str] = set()
-        """Hosts whose link is down for a moment."""
-        self._lost: set[str] = set()
-        """Hosts that lose all messages in both directions."""
+        self._cut_by: dict[type[Verb], set[str]] = {}
+        """By lasting fault: the hosts whose link it cuts in both directions."""
         self._pending_stops: dict[str, bool] = {}
         """Paused hosts that will stop as soon as they are resumed, and whether they are then started again."""
         self.copies: dict[str, str] = {}
@@ -74,22 +74,20 @@ class GroundTruth:
         self._certified = {
             name: group.certified for name, group in self.groups.items() if group.certified and name not in founders
         }
-        self._jumped: dict[str, float] = dict.fromkeys(self.hosts, 0.0)
+        self._clock_ahead: dict[str, float] = dict.fromkeys(self.hosts, 0.0)
         """By how many seconds each wall clock is ahead."""
-        self._returned: dict[str, float] = {}
+        self._returned_at: dict[str, float] = {}
         """When each host last came back, so that the others have to notice that it is alive."""
-        self._began: dict[str, float] = {}
-        """When each host last began to receive from the others."""
-        self._woke: dict[str, float] = {}
-
-    # Events.
+        self._receives_since: dict[str, float] = {}
+        self._resumed_at: dict[str, float] = {}
 
     def apply(self, act: PlannedAct, now: float) -> None:
-        """Take in an action that was carried out."""
+        """Record an action that was carried out."""
         action = act.action
         verb = a.Resume if isinstance(action, a.Pause) and act.undo else type(action)
-        for host in act.hosts if verb in _TRANSITIONS else ():
-            self._apply_to_host(host, verb, now)
+        if verb in _TRANSITIONS:
+            for host in act.hosts:
+                self._apply_to_host(host, verb, now)
         match action:
             case a.Partition():
                 # Hosts that were on different sides of an earlier partition may be on the same side now. Clients may be
@@ -104,17 +102,15 @@ class GroundTruth:
                 self._deaf.clear()
             case a.Isolate(receiving=receiving):
                 (self._deaf if receiving else self.mute).update(act.hosts)
-            case a.Flap():
-                self._link(self._cut, act.hosts, not act.undo, now)
-            case a.Loss(share=share):
-                self._link(self._lost, act.hosts, share >= 1 and not act.undo, now)
+            case LastingFault():
+                self._update_cut_links(action, act, now)
             case a.Roam() | a.NatRebind():
                 self._reconnect(act.hosts, now)
             case a.CopyState():
                 self.copies.update(dict.fromkeys(act.hosts, act.original))
             case a.Clock(jump=jump):
                 for host in act.hosts:
-                    self._jumped[host] += jump
+                    self._clock_ahead[host] += jump
                 self.expire_certificates(now)
             case a.Join(mesh=mesh):
                 self.members[self._mesh(mesh)].update(act.hosts)
@@ -145,9 +141,9 @@ class GroundTruth:
             # Nobody knows which of the two was reached until now.
             self._reconnect([self.copies[host]], now)
         if state is HostState.UP and before is not HostState.UP:
-            self._returned[host] = now
+            self._returned_at[host] = now
             # A host that was paused has to notice this, and must not think others dead because of it.
-            (self._woke if before is HostState.PAUSED else self._began)[host] = now
+            (self._resumed_at if before is HostState.PAUSED else self._receives_since)[host] = now
         self.host_states[host] = state
 
     def expire_certificates(self, now: float) -> None:
@@ -155,30 +151,29 @@ class GroundTruth:
         is possible."""
         if not self._certified:
             return
-        by_all = now + min(self._jumped.values())
+        by_all = now + min(self._clock_ahead.values())
         expired = {host for host, term in self._certified.items() if term <= by_all}
         for members in self.members.values():
             members -= expired
 
-    def _link(self, down: set[str], hosts: tuple[str, ...], goes_down: bool, now: float) -> None:
-        if goes_down:
-            down.update(hosts)
+    def _update_cut_links(self, fault: LastingFault, act: PlannedAct, now: float) -> None:
+        cut = self._cut_by.setdefault(type(fault), set())
+        if fault.cuts_link and not act.undo:
+            cut.update(act.hosts)
         else:
-            self._reconnect(down.intersection(hosts), now)
-            down.difference_update(hosts)
+            self._reconnect(cut.intersection(act.hosts), now)
+            cut.difference_update(act.hosts)
 
     def _reconnect(self, hosts: Iterable[str], now: float) -> None:
         for host in hosts:
-            self._returned[host] = self._began[host] = now
-
-    # The present state.
+            self._returned_at[host] = self._receives_since[host] = now
 
     def running(self, host: str) -> bool:
         return self.host_states[host] is HostState.UP
 
     def settled(self, host: str, now: float) -> bool:
         """Whether a host has not come back in the last few seconds."""
-        return now > self._returned.get(host, -inf) + self._settles
+        return now > self._returned_at.get(host, -inf) + self._settles
 
     def _settling_time(self, host: str) -> float:
         """The seconds after its return until others know that a host is back, and it knows which of them are alive."""
@@ -194,11 +189,11 @@ class GroundTruth:
 
     def is_cut_off(self, host: str) -> bool:
         """Whether the link of a host is cut, at least in one direction. Then its view need not be right."""
-        return any(host in those for those in (self.mute, self._deaf, self._cut, self._lost))
+        return any(host in hosts for hosts in (self.mute, self._deaf, *self._cut_by.values()))
 
     def uncertain(self) -> frozenset[str]:
         """Hosts that may be thought dead or alive: they receive nothing, or their link is down for a while."""
-        return frozenset(self._deaf | self._cut | self._lost)
+        return frozenset(self._deaf.union(*self._cut_by.values()))
 
     def are_in(self, mesh: str, hosts: tuple[str, ...]) -> bool:
         """Whether all of these hosts are members of a mesh. An empty name means the first mesh."""
@@ -209,7 +204,6 @@ class GroundTruth:
         return any(host in self.members[self._mesh(mesh)] or host in self._certified for host in hosts)
 
     def running_members(self, mesh: str) -> list[str]:
-        """The members whose daemon is up."""
         members = self.members[mesh]
         return [host for host in self.hosts if host in members and self.running(host)]
 
@@ -231,14 +225,11 @@ class GroundTruth:
             return True
         if self.has_running_copy(subject) or self.has_running_copy(by):
             return True
-        back = (
-            self._returned.get(subject, -inf) + self._settling_time(subject),
-            self._began.get(by, -inf) + self._settling_time(by),
-        )
-        return now <= max(back)
+        just_returned = now <= self._returned_at.get(subject, -inf) + self._settling_time(subject)
+        return just_returned or now <= self._receives_since.get(by, -inf) + self._settling_time(by)
 
     def has_valid_view(self, host: str, now: float) -> bool:
         """Whether the view of a host should be right: it is up, its link is good, and it was not paused a
         moment ago."""
         sound = self.running(host) and not self.is_cut_off(host) and not self.has_running_copy(host)
-        return sound and now > self._woke.get(host, -inf) + self._wake_grace
+        return sound and now > self._resumed_at.get(host, -inf) + self._wake_grace

@@ -42,8 +42,6 @@ class PlayedEvent:
 
 @dataclass(frozen=True, slots=True)
 class Play:
-    """A finished run."""
-
     seconds: float
     verdicts: tuple[Verdict, ...]
     events: tuple[PlayedEvent, ...]

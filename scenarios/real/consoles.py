@@ -1,7 +1,7 @@
-"""Talks to daemons like `smeg-cli`, but to many at the same time and without waiting, because a daemon may be stopped.
+"""Sends requests to many daemons at the same time, without waiting, because a daemon may be paused.
 
-A `Console` sends one question at a time, and calls a function with the answer. If a daemon does not answer in time, it
-counts as silent, and the connection is made anew. So a late answer is never taken for the answer to another question.
+A `Console` sends one request at a time, and calls a function with the answer. If a daemon does not answer in time, it
+counts as silent, and the connection is made anew. So a late answer is never taken for the answer to another request.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ Answer = Mapping[str, Any] | Problem
 Answered = Callable[[Answer], None]
 SILENT = "no-answer"
 """The code of the problem that stands for no answer."""
-MOST_WAITING = 256
-"""questions that wait. Further questions are answered with `SILENT` at once."""
+MAX_WAITING = 256
+"""requests that wait. Further requests are answered with `SILENT` at once."""
 
 
 class Console:
@@ -37,9 +37,9 @@ class Console:
         self._number = 0
 
     def ask(self, answered: Answered, command: str, **arguments: Any) -> None:
-        """Send a question. `answered` is called later with the answer, after the answers to earlier questions."""
-        if len(self._waiting) >= MOST_WAITING:
-            answered(_silence("too many questions wait"))
+        """Send a request. `answered` is called later with the answer, after the answers to earlier requests."""
+        if len(self._waiting) >= MAX_WAITING:
+            answered(_silence("too many requests wait"))
             return
         self._waiting.append((encode_request(Command(command, arguments)), answered))
         self._send()

@@ -36,8 +36,6 @@ Ended = Callable[[Outcome], None]
 
 
 class Pinger:
-    """Sends the echoes of one host."""
-
     def __init__(self, reactor: Reactor, host: Host, port: int | None) -> None:
         """If `port` is given, connections are accepted there."""
         program = [sys.executable, "-I", "-S", pinger.__file__]
@@ -72,6 +70,6 @@ class Pinger:
         *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
             number, kind, reporter = line.decode().split()
-            _, ended = self._sent.pop(int(number), (0.0, None))
-            if ended is not None:
+            if int(number) in self._sent:
+                _, ended = self._sent.pop(int(number))
                 ended(Outcome(kind, reporter))

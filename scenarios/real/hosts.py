@@ -90,7 +90,6 @@ class Host:
         return f"host{self.number}"
 
     def address(self, family: Literal[4, 6]) -> IPv4Address | IPv6Address:
-        """The address of its link to the underlay: 10.77.x.y or fd77::x:y, where x.y is its number in base 256."""
         return address(self.number, family)
 
     def run(

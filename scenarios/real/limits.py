@@ -12,8 +12,9 @@ from scenarios.playing.stage import Limit
 from scenarios.real.hosts import World
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
-from scenarios.script.model import Event, Script
+from scenarios.script.model import Script
 from scenarios.script.selectors import OfRole, Selection
+from scenarios.script.verb import LinkFeature
 
 NO_NETEM = "this kernel has no netem, nor packet sockets: as root, modprobe sch_netem, or play it on another machine"
 FARTHEST = 0.4
@@ -109,19 +110,24 @@ def _of_hosts(script: Script, abilities: Abilities) -> Iterator[Limit]:
 
 def _of_acts(script: Script, abilities: Abilities) -> Iterator[Limit]:
     for event in script.timeline:
-        if isinstance(event.action, a.Delay | a.Reorder) and not abilities.netem:
-            yield _slow(event.line, a.WORDS[type(event.action)], abilities)
-        why = _impossible(event, abilities)
-        if why:
-            yield Limit(event.line, a.WORDS[type(event.action)], why, True)
+        action, verb = event.action, a.WORDS[type(event.action)]
+        match action.needs:
+            case LinkFeature.DELAY if not abilities.netem:
+                yield _slow(event.line, verb, abilities)
+            case LinkFeature.DUPLICATE if not abilities.doubles:
+                yield Limit(event.line, verb, NO_DOUBLES, True)
+            case LinkFeature.DROP_AT_RANDOM if not abilities.loses:
+                yield Limit(event.line, verb, NO_CHANCE, True)
+            case LinkFeature.DROP if not abilities.drops:
+                yield Limit(event.line, verb, NO_DROPS, True)
+        if isinstance(action, a.Delay) and action.by > FARTHEST:
+            yield Limit(event.line, verb, TOO_FAR, True)
 
 
 def _slow(line: int, what: str, abilities: Abilities) -> Limit:
-    return (
-        Limit(line, f"{what} by the kernel", BY_PROGRAM, False)
-        if abilities.slows
-        else Limit(line, what, NO_NETEM, True)
-    )
+    if abilities.slows:
+        return Limit(line, f"{what} by the kernel", BY_PROGRAM, False)
+    return Limit(line, what, NO_NETEM, True)
 
 
 def moves_peers(script: Script) -> bool:
@@ -133,20 +139,8 @@ def moves_peers(script: Script) -> bool:
 
 
 def needs_slow_links(script: Script) -> bool:
-    return script.uses(a.Delay, a.Reorder) or any(group.latency for group in script.hosts)
-
-
-def _impossible(event: Event, abilities: Abilities) -> str:
-    match event.action:
-        case a.Delay(by) if by > FARTHEST:
-            return TOO_FAR
-        case a.Duplicate() if not abilities.doubles:
-            return NO_DOUBLES
-        case a.Loss() if not abilities.loses:
-            return NO_CHANCE
-        case a.Partition() | a.Isolate() | a.Block() if not abilities.drops:
-            return NO_DROPS
-    return ""
+    delays = any(event.action.needs is LinkFeature.DELAY for event in script.timeline)
+    return delays or any(group.latency for group in script.hosts)
 
 
 def _of_checks(script: Script) -> Iterator[Limit]:

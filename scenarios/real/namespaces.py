@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from scenarios.real.installed import as_installed, path
+from scenarios.real.installed import path
 from scenarios.real.processes import child_of, children, read_proc, wait_for_all
 from smeg.errors import LocalError
 
@@ -134,5 +134,7 @@ def _refused(complaint: str) -> LocalError:
 
 def environment(extra: Mapping[str, str] | None) -> dict[str, str]:
     """The caller's environment, but with another home, and without the folders of a session on the machine."""
-    own = {name: value for name, value in as_installed().items() if not name.startswith("XDG_")}
+    own = {name: value for name, value in os.environ.items() if not name.startswith("XDG_")}
+    # Programs that are started often should be compiled only once.
+    own.pop("PYTHONDONTWRITEBYTECODE", None)
     return own | {"PATH": path(), "HOME": HOME} | dict(extra or {})

@@ -42,7 +42,9 @@ table inet filter {
 }
 """
 """Rules for a host that lets in only answers."""
-INSIDE, GATEWAY = "192.168.7.2", "192.168.7.1"
+GATEWAY = "192.168.7.1"
+INSIDE = "192.168.7.2"
+"""The address of the first host behind a NAT."""
 
 
 class Nat:
@@ -54,18 +56,18 @@ class Nat:
         self.host = host
         self._moves = 0
         self._count = 0
-        lan, inside = f"lan{number}", f"inside{number}"
-        self._lan = lan
-        self._at_router("ip", "link", "add", "eth1", "type", "veth", "peer", "name", inside, "netns", "1")
+        self._lan = lan = f"lan{number}"
+        inside = f"inside{number}"
+        self.router.run(["ip", "link", "add", "eth1", "type", "veth", "peer", "name", inside, "netns", "1"])
         for argv in (
             ("ip", "link", "add", lan, "type", "bridge", "stp_state", "0", "forward_delay", "0"),
             ("ip", "link", "set", lan, "up"),
             ("ip", "link", "set", inside, "master", lan, "up"),
         ):
             self._world.run(argv).check_returncode()
-        self._at_router("ip", "address", "add", f"{GATEWAY}/24", "dev", "eth1")
-        self._at_router("ip", "link", "set", "eth1", "up")
-        self._at_router("sysctl", "-qw", "net.ipv4.ip_forward=1")
+        self.router.run(["ip", "address", "add", f"{GATEWAY}/24", "dev", "eth1"])
+        self.router.run(["ip", "link", "set", "eth1", "up"])
+        self.router.run(["sysctl", "-qw", "net.ipv4.ip_forward=1"])
         try:
             self.router.run(["nft", "-f", "-"], input=RULES.replace("@", "" if keeps_ports else " fully-random"))
         except subprocess.CalledProcessError as error:
@@ -95,13 +97,10 @@ class Nat:
         """Give the NAT another outer address. Open connections are forgotten, and their other ends are not notified."""
         # Otherwise, a packet in the middle of a connection would open it again, and the other end would answer with a
         # reset.
-        self._at_router("sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0")
+        self.router.run(["sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0"])
         before = self.outside
         self._moves += 1
-        self._at_router("ip", "address", "add", f"{self.outside}/16", "dev", "eth0")
-        self._at_router("ip", "address", "del", f"{before}/16", "dev", "eth0")
+        self.router.run(["ip", "address", "add", f"{self.outside}/16", "dev", "eth0"])
+        self.router.run(["ip", "address", "del", f"{before}/16", "dev", "eth0"])
         # The second address was a secondary one of the first, so the kernel has removed both.
-        self._at_router("ip", "address", "replace", f"{self.outside}/16", "dev", "eth0")
-
-    def _at_router(self, *argv: str) -> None:
-        self.router.run(argv)
+        self.router.run(["ip", "address", "replace", f"{self.outside}/16", "dev", "eth0"])

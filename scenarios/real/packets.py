@@ -62,7 +62,10 @@ class RealPackets:
         """By host: packets that ended there because of their hop limits."""
 
     def begin(self) -> None:
-        self._ended = {name: host.ended_by_hop_limit() for name, host in self._hosts.items()}
+        self._ended = self._count_ended()
+
+    def _count_ended(self) -> dict[str, int]:
+        return {name: host.ended_by_hop_limit() for name, host in self._hosts.items()}
 
     def exchange(self, sender: str, to: str, answered: Callable[[], None]) -> None:
         """Send one packet from a host to another. `answered` is called when the answer arrives."""
@@ -107,7 +110,7 @@ class RealPackets:
 
     def trace(self, wanted: Sequence[tuple[str, str]]) -> list[PacketPath]:
         """The whole paths from hosts to addresses, all found at the same time."""
-        before = {name: host.ended_by_hop_limit() for name, host in self._hosts.items()}
+        before = self._count_ended()
         traces = [_Trace(partial(self._echo, sender, address)) for sender, address in wanted]
         for _ in range(TRIES):
             for trace in traces:
@@ -141,10 +144,5 @@ class RealPackets:
 
     def hosts_with_loops(self) -> list[str]:
         """The hosts at which packets have ended by their hop limits since the last call."""
-        found = []
-        for name, host in self._hosts.items():
-            count = host.ended_by_hop_limit()
-            if count > self._ended.get(name, count):
-                found.append(name)
-            self._ended[name] = count
-        return found
+        before, self._ended = self._ended, self._count_ended()
+        return [name for name, count in self._ended.items() if count > before.get(name, count)]

@@ -18,7 +18,6 @@ from ipaddress import IPv6Address
 REQUEST, REPLY = 128, 129
 UNREACHABLE, EXCEEDED = 1, 3
 WORDS = {REPLY: "reply", UNREACHABLE: "unreachable", EXCEEDED: "exceeded"}
-_ICMP6_FILTER = 1
 _HEAD = struct.Struct("!BBHHHQ")
 """Type, code, checksum, identifier, sequence number, and the number that was given."""
 _PADDING = bytes(40)
@@ -27,16 +26,10 @@ _ERROR_HEAD, _IPV6_HEAD = 8, 40
 
 def open_socket() -> socket.socket:
     """Raises `PermissionError` if the process may not open raw sockets."""
-    one = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
-    blocked = bytearray(b"\xff" * 32)
-    for kind in WORDS:
-        word = kind >> 5
-        value = int.from_bytes(blocked[4 * word : 4 * word + 4], sys.byteorder) & ~(1 << (kind & 31))
-        blocked[4 * word : 4 * word + 4] = value.to_bytes(4, sys.byteorder)
-    one.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, bytes(blocked))
-    one.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
-    one.setblocking(False)
-    return one
+    icmp = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
+    icmp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+    icmp.setblocking(False)
+    return icmp
 
 
 def echo(identifier: int, number: int) -> bytes:
@@ -58,23 +51,23 @@ def read(message: bytes, identifier: int) -> tuple[int, str] | None:
     return number, WORDS[message[0]]
 
 
-def _say(number: int, what: str, who: str) -> None:
-    os.write(1, f"{number} {what} {who}\n".encode())
+def _report(number: int, outcome: str, reporter: str) -> None:
+    os.write(1, f"{number} {outcome} {reporter}\n".encode())
 
 
-def _send(one: socket.socket, identifier: int, line: str) -> None:
+def _send(icmp: socket.socket, identifier: int, line: str) -> None:
     number, address, hops = line.split()
     limit = [(socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT, struct.pack("i", int(hops)))]
     try:
-        one.sendmsg([echo(identifier, int(number))], limit, 0, (address, 0))
+        icmp.sendmsg([echo(identifier, int(number))], limit, 0, (address, 0))
     except OSError as error:
-        _say(int(number), "failed", (error.strerror or "unknown").replace(" ", "-"))
+        _report(int(number), "failed", (error.strerror or "unknown").replace(" ", "-"))
 
 
-def _receive(one: socket.socket, identifier: int) -> None:
+def _receive(icmp: socket.socket, identifier: int) -> None:
     while True:
         try:
-            message, sender = one.recvfrom(2048)
+            message, sender = icmp.recvfrom(2048)
         except BlockingIOError:
             return
         except OSError:
@@ -82,18 +75,20 @@ def _receive(one: socket.socket, identifier: int) -> None:
             continue
         found = read(message, identifier)
         if found is not None:
-            _say(*found, str(IPv6Address(sender[0].partition("%")[0])))
+            _report(*found, str(IPv6Address(sender[0].partition("%")[0])))
 
 
 def main() -> None:
-    one, identifier, partial_line = open_socket(), os.getpid() & 0xFFFF, b""
-    sources: list[socket.socket | int] = [0, one]
+    icmp = open_socket()
+    identifier = os.getpid() & 0xFFFF
+    partial_line = b""
+    sources: list[socket.socket | int] = [0, icmp]
     listener = socket.create_server(("::", int(sys.argv[1])), family=socket.AF_INET6) if len(sys.argv) > 1 else None
     sources += [listener] if listener is not None else []
     while True:
         for ready in select.select(sources, [], [])[0]:
-            if ready is one:
-                _receive(one, identifier)
+            if ready is icmp:
+                _receive(icmp, identifier)
             elif ready is listener and listener is not None:
                 listener.accept()[0].close()
             else:
@@ -102,7 +97,7 @@ def main() -> None:
                     return
                 *lines, partial_line = (partial_line + data).split(b"\n")
                 for line in lines:
-                    _send(one, identifier, line.decode())
+                    _send(icmp, identifier, line.decode())
 
 
 if __name__ == "__main__":

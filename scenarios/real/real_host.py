@@ -38,12 +38,11 @@ class RealHost:
         self.group = group
         self._world = world
         self._reactor = reactor
-        self._patience = patience
         self.host = world.host(name)
         self.nat: Nat | None = None
         self.daemon: Process | None = None
-        self.off = False
         self.paused = False
+        self._off = False
         self._ending = False
         self._restart_pending = False
         self._moves = 0
@@ -54,15 +53,13 @@ class RealHost:
         self._configured_name = name
         self.peak_memory = 0.0
         """MiB, of all daemons that this host has had."""
-        run = self.host.folder.parent
-        self.polling = Console(reactor, run / "smegmesh" / "control.sock", 5.0 * patience)
-        self.commands = Console(reactor, run / "smegmesh" / "control.sock", 60.0 * patience)
+        socket = self.host.folder.parent / "smegmesh" / "control.sock"
+        self.polling = Console(reactor, socket, 5.0 * patience)
+        self.commands = Console(reactor, socket, 60.0 * patience)
         self.pinger: Pinger | None = None
 
-    # Before the daemon runs.
-
     def prepare(self, settings: Mapping[str, object], fake_clock: bool, may_fill: bool, roams: bool = False) -> None:
-        """Write the configuration, and prepare what the script's faults need. `roams`: whether the daemon has to find
+        """Write the configuration, and set up the host for the script's faults. `roams`: whether the daemon has to find
         its addresses itself."""
         self._roams = roams
         # Otherwise the host would answer only some of the packets that end here. Not every kernel has the second
@@ -116,8 +113,6 @@ class RealHost:
     def _probed(self) -> str:
         return str(BEHIND[self.host.number])
 
-    # The daemon.
-
     @property
     def up(self) -> bool:
         return self.daemon is not None and self.daemon.running and not self._ending
@@ -136,8 +131,8 @@ class RealHost:
             self._reactor.call(RESTART_POLL, self._retry_begin)
             return
         self._ending = self._restart_pending = self.paused = False
-        if self.off:
-            self.off = False
+        if self._off:
+            self._off = False
             self._plug("up")
         argv = ["smeg-node", "--config", "node.yaml"]
         self.daemon = self.host.start(argv, env=self._environment)
@@ -161,7 +156,7 @@ class RealHost:
     def lose_power(self) -> None:
         """The host is silent at once, and keeps only its disk."""
         self._plug("down")
-        self.off = True
+        self._off = True
         self.kill_daemon()
         for interface in self.interfaces():
             self.host.run(["ip", "link", "delete", interface], check=False)
@@ -185,8 +180,6 @@ class RealHost:
         with suppress(OSError):
             return (self.host.folder / "smeg-node.log").read_text(errors="replace")
         return ""
-
-    # The network.
 
     @property
     def edge(self) -> Host:
@@ -225,12 +218,9 @@ class RealHost:
         return next((int(count) for name, count in lines if name == "Ip6InHdrErrors"), 0)
 
     def set_probe_target(self, exists: bool) -> None:
-        """Make its probe succeed or fail."""
+        """Make the exit probe of this host succeed or fail."""
         verb = "replace" if exists else "del"
-        argv = ["ip", "-6", "address", verb, f"{self._probed()}/128", "dev", "lo"]
-        self.host.run(argv, check=False)
-
-    # The disk.
+        self.host.run(["ip", "-6", "address", verb, f"{self._probed()}/128", "dev", "lo"], check=False)
 
     def fill_disk(self) -> None:
         script = f"dd if=/dev/zero of={STATE}/filler bs=64k; dd if=/dev/zero bs=512 >>{STATE}/filler; true"
@@ -250,8 +240,8 @@ class RealHost:
             raise LocalError("daemon-up", f"the daemon of {self.name} is up: stop it before its state is replaced")
         self.kill_daemon()
         state = self.host.folder / "state"
-        for old in state.iterdir() if state.exists() else ():
-            shutil.rmtree(old) if old.is_dir() else old.unlink()
+        # The folder itself stays, because it may be a mount point.
+        self.host.run(["find", STATE, "-mindepth", "1", "-delete"], check=False)
         # The copy has to show the state at a single moment, so the other daemon is stopped meanwhile.
         pauses = other.up and not other.paused
         if pauses:

@@ -15,7 +15,7 @@ import select
 import socket
 import sys
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import count
 
 LATE = 0.04
@@ -38,26 +38,6 @@ class LinkDelay:
     def towards_host(self) -> float:
         """The seconds that one frame takes."""
         return self.delay + (random.uniform(0, LATE) if random.random() < self.reordered else 0.0)
-
-
-@dataclass(slots=True)
-class FrameQueue:
-    """All frames that are in flight."""
-
-    _waiting: list[tuple[float, int, socket.socket, bytes]] = field(default_factory=list)
-    _order: count[int] = field(default_factory=count)
-
-    def put(self, at: float, out: socket.socket, frame: bytes) -> None:
-        if len(self._waiting) < MOST_FRAMES:
-            heapq.heappush(self._waiting, (at, next(self._order), out, frame))
-
-    def next_at(self) -> float | None:
-        return self._waiting[0][0] if self._waiting else None
-
-    def deliver(self, now: float) -> None:
-        while self._waiting and self._waiting[0][0] <= now:
-            _, _, out, frame = heapq.heappop(self._waiting)
-            send(out, frame)
 
 
 def open_port(name: str) -> socket.socket:
@@ -93,7 +73,8 @@ def receive(one: socket.socket) -> list[bytes]:
 
 
 def main() -> None:
-    queue = FrameQueue()
+    in_flight: list[tuple[float, int, socket.socket, bytes]] = []
+    order = count()
     links: dict[str, LinkDelay] = {}
     directions: dict[socket.socket, tuple[socket.socket, LinkDelay, bool]] = {}
     for pair in sys.argv[1:]:
@@ -105,8 +86,7 @@ def main() -> None:
     sources: list[socket.socket | int] = [0, *directions]
     partial_line = b""
     while True:
-        now, wake = time.monotonic(), queue.next_at()
-        wait = None if wake is None else max(0.0, wake - now)
+        wait = max(0.0, in_flight[0][0] - time.monotonic()) if in_flight else None
         for ready in select.select(sources, [], [], wait)[0]:
             if isinstance(ready, int):
                 data = os.read(0, 1 << 16)
@@ -120,11 +100,11 @@ def main() -> None:
             now = time.monotonic()
             for frame in receive(ready):
                 takes = link.towards_host() if to_host else link.delay
-                if takes:
-                    queue.put(now + takes, out, frame)
-                else:
-                    send(out, frame)
-        queue.deliver(time.monotonic())
+                if len(in_flight) < MOST_FRAMES:
+                    heapq.heappush(in_flight, (now + takes, next(order), out, frame))
+        while in_flight and in_flight[0][0] <= time.monotonic():
+            _, _, out, frame = heapq.heappop(in_flight)
+            send(out, frame)
 
 
 if __name__ == "__main__":

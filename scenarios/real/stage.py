@@ -14,7 +14,7 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any
 
-from scenarios.playing.mesh_commands import COMMAND_VERBS, MeshCommands, OnResult
+from scenarios.playing.mesh_commands import MeshCommands, OnResult
 from scenarios.playing.stage import DaemonView, Observer, PacketPath, PlannedAct
 from scenarios.playing.traffic import Traffic
 from scenarios.real.actions import RealActions
@@ -31,6 +31,7 @@ from scenarios.real.views import Views
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Group, Script
+from scenarios.script.verb import Command
 from smeg.errors import LocalError, Problem
 from smeg.model.load_sharing import DEFAULT
 
@@ -68,12 +69,9 @@ class RealStage:
         self._reactor = Reactor()
         self._world: World | None = None
         self._idle_at = float("inf")
-        self._observer: Observer
-        self._actions: RealActions
         self.limits = limits(script, abilities)
         self.hosts: dict[str, RealHost] = {}
         self.views: dict[str, Views] = {}
-        self._commands = MeshCommands(script, nodes, self, {name: group.role for name, group in self._groups.items()})
         slowest = max((group.latency for group in self._groups.values()), default=0.0)
         added = max((event.action.by for event in script.timeline if isinstance(event.action, a.Delay)), default=0.0)
         self.packets = RealPackets(self._reactor, self.hosts, patience + 4 * (slowest + added))
@@ -84,10 +82,9 @@ class RealStage:
     def now(self) -> float:
         return time.monotonic() - self._idle_at
 
-    # Setting up.
-
     def set_up(self, observer: Observer) -> None:
         self._observer = observer
+        self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         self._world = World()
         self._make_hosts(self._world, observer)
         edges = dict.fromkeys(host.edge for host in self.hosts.values())
@@ -164,8 +161,6 @@ class RealStage:
             if time.monotonic() > end:
                 raise LocalError("never-formed", f"not within {limit:g} s: {what}", "try again with more --patience")
 
-    # Running.
-
     def run(self, seconds: float) -> None:
         """Let time pass. Raises `LocalError` if a daemon ends by itself."""
         self._reactor.run(seconds)
@@ -181,19 +176,19 @@ class RealStage:
                 raise LocalError("daemon-ended", f"the daemon of {host.name} ended by itself: {last}", "see its log")
 
     def do(self, act: PlannedAct) -> None:
-        (self._commands if isinstance(act.action, COMMAND_VERBS) else self._actions).do(act)
+        if isinstance(act.action, Command):
+            self._commands.do(act.action, act.hosts)
+        else:
+            self._actions.do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
         def answered(answer: Answer) -> None:
             if isinstance(answer, Problem):
-                self.noticed(host, f"{command}: {answer.code}")
+                self._observer.noticed(host, f"{command}: {answer.code}")
             if on_result is not None:
                 on_result(None if isinstance(answer, Problem) else answer)
 
         self.hosts[host].commands.ask(answered, command, **arguments)
-
-    def noticed(self, host: str, what: str) -> None:
-        self._observer.noticed(host, what)
 
     def close(self) -> None:
         """End the world, even if the logs cannot be written."""
@@ -211,8 +206,6 @@ class RealStage:
             self._logs.mkdir(parents=True, exist_ok=True)
             for name, host in self.hosts.items():
                 (self._logs / f"{name}.log").write_text(host.log())
-
-    # Observations.
 
     def seen(self, host: str, mesh: str) -> DaemonView | None:
         return self.views[host].seen(mesh) if self.hosts[host].up else None

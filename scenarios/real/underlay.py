@@ -29,7 +29,6 @@ STRAGGLE = 0.02
 """seconds by which an overtaken message is late."""
 MOST_QUEUED = "10000"
 """packets that wait at one end of a link."""
-_Ran = CompletedProcess[str]
 
 
 @dataclass(slots=True)
@@ -153,7 +152,6 @@ class Underlay:
         # These rules drop nothing, so they are not loaded. The kernel may be unable to drop packets.
         self._rules = self.links.rules()
         self._slow: subprocess.Popen[bytes] | None = None
-        self._sent_delays: dict[str, str] = {}
         if slows and not netem:
             self._slow = self._start_slow_links()
 
@@ -161,7 +159,7 @@ class Underlay:
         """Apply the state of `links`. Raises `LocalError`."""
         rules = self.links.rules()
         if rules != self._rules:
-            self._run(self._world.run(["nft", rules]))
+            self._check(self._world.run(["nft", rules]))
             self._rules = rules
         if self._netem:
             for name, host in self._hosts.items():
@@ -170,13 +168,15 @@ class Underlay:
             return
         if self.links.duplicate != self._doubled:
             self._doubled = self.links.duplicate
-            self._run(self._world.run(["nft", self.links.doubling()]))
-        for name, link in self.links.by_name.items() if self._slow is not None else ():
-            self._set_delay(name, f"{name} {link.delay} {self.links.reordered}\n")
+            self._check(self._world.run(["nft", self.links.doubling()]))
+        if self._slow is not None and self._slow.stdin is not None:
+            for name, link in self.links.by_name.items():
+                self._slow.stdin.write(f"{name} {link.delay} {self.links.reordered}\n".encode())
+            self._slow.stdin.flush()
 
     def cut(self, name: str, state: Literal["up", "down"]) -> None:
         """Unplug a cable, or plug it in again."""
-        self._run(self._world.run(["ip", "link", "set", name, state]))
+        self._check(self._world.run(["ip", "link", "set", name, state]))
 
     def _start_slow_links(self) -> subprocess.Popen[bytes]:
         for name, host in self._hosts.items():
@@ -188,7 +188,7 @@ class Underlay:
                 ("set", near, "up"),
                 ("set", far, "master", "underlay", "up"),
             ):
-                self._run(self._world.run(["ip", "link", *argv]))
+                self._check(self._world.run(["ip", "link", *argv]))
         pairs = [f"{name}:near{host.number}" for name, host in self._hosts.items()]
         slow = self._world.converse([sys.executable, "-I", "-S", str(Path(slow_links.__file__)), *pairs])
         assert slow.stdout is not None
@@ -196,21 +196,16 @@ class Underlay:
             raise LocalError("underlay-refused", "links cannot be slowed down", "play it where the kernel has netem")
         return slow
 
-    def _set_delay(self, name: str, line: str) -> None:
-        if self._slow is None or self._slow.stdin is None or self._sent_delays.get(name) == line:
-            return
-        self._sent_delays[name] = line
-        self._slow.stdin.write(line.encode())
-        self._slow.stdin.flush()
-
-    def _queue(self, name: str, device: str, options: list[str], run: Callable[[list[str]], _Ran]) -> None:
+    def _queue(
+        self, name: str, device: str, options: list[str], run: Callable[[list[str]], CompletedProcess[str]]
+    ) -> None:
         if options == self._queues.get((name, device), []):
             return
         self._queues[name, device] = options
         argv = ["tc", "qdisc", "replace" if options else "delete", "dev", device, "root"]
-        self._run(run([*argv, "netem", "limit", MOST_QUEUED, *options] if options else argv))
+        self._check(run([*argv, "netem", "limit", MOST_QUEUED, *options] if options else argv))
 
-    def _run(self, done: _Ran) -> None:
+    def _check(self, done: CompletedProcess[str]) -> None:
         if done.returncode != 0:
             what = f"{done.args[0]} has refused a command: {' '.join(done.stderr.split())[:200]}"
             raise LocalError("underlay-refused", what, "see what this kernel has: nftables of the bridge family, netem")

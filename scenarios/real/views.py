@@ -20,7 +20,7 @@ from scenarios.real.real_host import RealHost
 from smeg.errors import Problem
 
 POLL_INTERVAL = 0.5
-"""seconds between two rounds of questions to a daemon."""
+"""seconds between two rounds of requests to a daemon."""
 STALE = 4.0
 """seconds after which a view is too old."""
 REFRESH_AFTER = 5.0
@@ -30,8 +30,6 @@ Rows = Mapping[str, Mapping[str, Any]]
 
 @dataclass(slots=True)
 class View:
-    """A daemon's view of one mesh."""
-
     digest: str = ""
     rows: Rows = field(default_factory=dict)
     """The members by name."""
@@ -65,7 +63,7 @@ class Views:
         """The run of the daemon whose events are read, and the number of the next event."""
         self._silent: dict[str, set[str]] = {}
         """By mesh: the members that the daemon thinks dead, according to its events."""
-        self._stamp = 0.0
+        self._round_began_at = 0.0
 
     def forget(self) -> None:
         """Another daemon starts, so the views of the earlier one do not count."""
@@ -82,8 +80,6 @@ class Views:
             return None
         return DaemonView((view.digest, tuple(sorted(view.rows))), view.silent(), view.leader())
 
-    # A round of questions.
-
     def poll(self) -> None:
         """Ask now, and from now on regularly."""
         self._reactor.call(POLL_INTERVAL, self.poll)
@@ -93,7 +89,7 @@ class Views:
         self._host.update_peak_memory()
         if self._host.polling.busy:
             return
-        self._stamp = time.monotonic()
+        self._round_began_at = time.monotonic()
         run, number = self._since
         self._host.polling.ask(self._events, "events", run=run, since=number)
         self._host.polling.ask(self._meshes, "list-meshes")
@@ -139,7 +135,7 @@ class Views:
         for name in names:
             self._host.polling.ask(partial(self._digest, name), "converge", mesh=name)
         if not names:
-            self.at = self._stamp
+            self.at = self._round_began_at
 
     def _digest(self, mesh: str, answer: Answer) -> None:
         view = self.by_mesh.get(mesh)
@@ -154,10 +150,10 @@ class Views:
             view.digest, view.changed, view.asked_at = answer["digest"], False, now
             self._host.polling.ask(partial(self._members, mesh), "members", mesh=mesh)
         else:
-            self.at = self._stamp
+            self.at = self._round_began_at
 
     def _members(self, mesh: str, answer: Answer) -> None:
         view = self.by_mesh.get(mesh)
         if view is not None and not isinstance(answer, Problem):
             view.rows = {row["name"]: row for row in answer["members"] if row["state"] != "quarantined"}
-            self.at = self._stamp
+            self.at = self._round_began_at

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from html import escape
 from itertools import pairwise
 from math import ceil, floor
 
 from scenarios.playing.time_series import MeshSample
 from scenarios.reports.liveness_raster import delays
-from scenarios.reports.markup import escaped, number, seconds, tag, volume
+from scenarios.reports.markup import number, seconds, tag, volume
 from scenarios.reports.run import RunData
-from scenarios.reports.strips import LEFT, LONG, steps, strip, x_of
+from scenarios.reports.strips import AXIS_LENGTH, LEFT, steps, strip, x_of
 
 RIBBON = 24
 PLOT = 96
@@ -21,25 +22,23 @@ Point = tuple[float, float]
 
 def leaders(run: RunData) -> str:
     """A row for each mesh, with a bar for each time in which the same host leads."""
-    ribbons = "".join(
-        _ribbon(run, mesh, row) for row, mesh in enumerate(run.series.meshes[:MOST_MESHES])
-    )  # fmt: skip
+    ribbons = "".join(_ribbon(run, mesh, row) for row, mesh in enumerate(run.series.meshes[:MOST_MESHES]))
     height = RIBBON * min(MOST_MESHES, len(run.series.meshes)) + 4
     return strip(run, "leaders", height, ribbons, "The leader of each mesh")
 
 
 def _ribbon(run: RunData, mesh: str, row: int) -> str:
     colours: dict[str, int] = {}
-    found = tag("text", escaped(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
+    found = tag("text", escape(mesh), x=LEFT - 8, y=RIBBON * row + 17, class_="tick end")
     for leader, begin, end in _terms(run, row):
         left, right = x_of(run, begin), x_of(run, end)
         name = leader or "nobody"
         kind = f"reign r{colours.setdefault(name, len(colours)) % 6}" if leader else "reign none"
-        inside = tag("title", escaped(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
+        inside = tag("title", escape(f"{mesh}: {name} from {seconds(begin)} to {seconds(end)}"))
         inside += tag("rect", x=left, y=RIBBON * row + 3, width=max(1.0, right - left), height=RIBBON - 5, rx=4,
                       class_=kind)  # fmt: skip
         if right - left > 7 * len(name) + 8:
-            inside += tag("text", escaped(name), x=left + 8, y=RIBBON * row + 17.5, class_="reigns")
+            inside += tag("text", escape(name), x=left + 8, y=RIBBON * row + 17.5, class_="reigns")
         found += tag("g", inside)
     return found
 
@@ -59,11 +58,9 @@ def alive(run: RunData) -> str:
     def total(of: Callable[[MeshSample], int]) -> list[Point]:
         return [(sample.at, float(sum(map(of, sample.meshes)))) for sample in run.series.samples]
 
-    up, least, most = (
-        total(lambda mesh: mesh.running),
-        total(lambda mesh: mesh.least_alive),
-        total(lambda mesh: mesh.most_alive),
-    )
+    up = total(lambda mesh: mesh.running)
+    least = total(lambda mesh: mesh.least_alive)
+    most = total(lambda mesh: mesh.most_alive)
     values = [value for line in (up, least, most) for _, value in line]
     low, high = min(values), max(values)
     # If most members are alive, the axis does not begin at 0. Then one lost member of a thousand can be seen.
@@ -110,7 +107,7 @@ def _amounts(
     inside = scale.rules(label) + tag("path", d=area, class_="area") + tag("path", d=scale.path(line), class_="sent")
     if other:
         inside += tag("path", d=scale.path(other), class_="busiest")
-    return tag("figcaption", escaped(what)) + strip(run, name, PLOT, inside, what)
+    return tag("figcaption", escape(what)) + strip(run, name, PLOT, inside, what)
 
 
 class _Scale:
@@ -135,8 +132,8 @@ class _Scale:
         begin = ceil(self._low / step)
         values = [step * k for k in range(begin, floor(self._high / step) + 1) if self.y(step * k) > 6]
         return "".join(
-            tag("line", x1=LEFT, x2=LEFT + LONG, y1=self.y(value), y2=self.y(value), class_="rule")
-            + tag("text", escaped(label(value)), x=LEFT - 8, y=self.y(value) + 4, class_="tick end")
+            tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=self.y(value), y2=self.y(value), class_="rule")
+            + tag("text", escape(label(value)), x=LEFT - 8, y=self.y(value) + 4, class_="tick end")
             for value in values
         )
 

@@ -6,9 +6,11 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
+from math import ceil
 
 from scenarios.playing.truth import HostState
 from scenarios.reports.run import RunData
+from scenarios.script.actions import Kill, PowerOff, Start, Stop
 
 COLUMNS = 960
 MOST_ROWS = 440
@@ -38,7 +40,7 @@ def raster(run: RunData) -> Raster:
     few = len(rows) <= MOST_NAMED
     shown = {host: row for host, row in rows.items() if few or row.count(ALIVE) < COLUMNS}
     quiet = len(rows) - len(shown)
-    together = -(-len(shown) // MOST_ROWS) or 1
+    together = max(1, ceil(len(shown) / MOST_ROWS))
     names = list(shown)
     parts = [names[at : at + together] for at in range(0, len(names), together)]
     merged = [bytes(map(max, zip(*(shown[name] for name in part), strict=True))) for part in parts]
@@ -74,7 +76,6 @@ class _Beliefs:
                 self._believe(host, {(one, mesh) for one in off for mesh in self._shared(host, one)}, set())
 
     def rows(self) -> dict[str, bytes]:
-        """The row of each host."""
         run = self._run
         moments = sorted(
             [(at, 0, index) for index, (at, *_) in enumerate(run.series.transitions)]
@@ -133,7 +134,7 @@ class _Beliefs:
 
     def _value(self, host: str) -> int:
         state = self._state[host]
-        if state not in (kind.value for kind in HostState):
+        if state not in [kind.value for kind in HostState]:
             return OUTSIDE
         observers = sum(self._running[mesh] for mesh in self._meshes[host]) - self._up(host) * len(self._meshes[host])
         count = self._dead[host]
@@ -159,12 +160,12 @@ def delays(run: RunData) -> list[tuple[str, int, list[float]]]:
     There is a time for each pair in which the member has done so."""
     found: list[tuple[str, int, list[float]]] = []
     for event in run.events:
-        if event.verb not in ("stop", "kill", "power-off") or not event.hosts:
+        if not isinstance(event.action, Stop | Kill | PowerOff) or not event.hosts:
             continue
         states = _states_at(run, event.until)
         subjects = {host for host in event.hosts if states[host] in (HostState.DOWN.value, HostState.OFF.value)}
-        end = min((other.at for other in run.events if other.at > event.until and other.verb == "start"
-                   and subjects & set(other.hosts)), default=run.play.seconds)  # fmt: skip
+        starts = (other for other in run.events if isinstance(other.action, Start) and other.at > event.until)
+        end = min((start.at for start in starts if subjects & set(start.hosts)), default=run.play.seconds)
         meshes = {host: sample.meshes for host, sample in run.series.before.items()}
         up = Counter(mesh for host in run.play.hosts if states[host] == HostState.UP.value for mesh in meshes[host])
         pairs = sum(up[mesh] for host in subjects for mesh in meshes[host])

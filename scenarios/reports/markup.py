@@ -22,11 +22,6 @@ def tag(name: str, content: str = "", **attributes: object) -> str:
     return f"<{name}{attribute_text}>{content}</{name}>"
 
 
-def escaped(text: object) -> str:
-    """Plain text as markup, with its special characters escaped."""
-    return escape(str(text))
-
-
 def number(value: float) -> str:
     """A number with at most two decimals, which is enough for pictures."""
     return f"{value:.2f}".rstrip("0").rstrip(".")

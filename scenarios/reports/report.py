@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from html import escape
 from itertools import pairwise
+from math import ceil
 from pathlib import Path
 from shlex import quote
 
@@ -18,13 +20,22 @@ from scenarios.playing.run_record import write_file
 from scenarios.playing.verdicts import Verdict
 from scenarios.reports import curves, strips
 from scenarios.reports.liveness_raster import raster
-from scenarios.reports.markup import escaped, seconds, tag, volume
+from scenarios.reports.markup import seconds, tag, volume
 from scenarios.reports.run import RunData
 from scenarios.script.files import LIBRARY, again, legible
 
 PAGE = Path(__file__).parent / "page"
 MOST_FACTS = 600
 """samples that the script of the page gets at most."""
+EVENT_LEGEND = {"k-fault": "a fault", "k-mend": "undoes one, or adds somebody", "k-else": "anything else"}
+RASTER_LEGEND = {
+    "k-alive": "up, and known to be",
+    "k-unknown": "down or paused, and no host knows it",
+    "k-known": "down: few know … all know",
+    "k-wrong": "up, but some … all think it dead",
+    "k-outside": "no member",
+}
+ALIVE_LEGEND = {"k-up": "up", "k-thought": "thought alive: median of all members", "k-band": "lowest to highest"}
 
 
 def write(record: Path, run: RunData) -> Path:
@@ -40,7 +51,7 @@ def page(run: RunData, name: str) -> str:
     head = (
         '<meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">'
         '<meta name="color-scheme" content="light dark">'
-        + tag("title", escaped(title))
+        + tag("title", escape(title))
         + tag("style", (PAGE / "report.css").read_text(encoding="utf-8"))
     )
     body = _head(run) + tag("main", "".join(_sections(run, name))) + tag("div", id="cursor", aria_live="polite")
@@ -64,9 +75,9 @@ def _head(run: RunData) -> str:
         ("each sent", f"{volume(sent / max(1, len(run.play.hosts)) / run.span)}/s"),
         *([("trace", run.play.trace)] if run.play.trace else []),
     ]
-    listed = "".join(tag("div", tag("dt", escaped(name)) + tag("dd", escaped(value))) for name, value in facts)
-    return tag("header", tag("div", tag("h1", escaped(run.origin.script.name)) + verdict, class_="title")
-               + tag("p", escaped(run.origin.script.about), class_="about") + tag("dl", listed))  # fmt: skip
+    listed = "".join(tag("div", tag("dt", escape(name)) + tag("dd", escape(value))) for name, value in facts)
+    return tag("header", tag("div", tag("h1", escape(run.origin.script.name)) + verdict, class_="title")
+               + tag("p", escape(run.origin.script.about), class_="about") + tag("dl", listed))  # fmt: skip
 
 
 def _overall_verdict(run: RunData) -> tuple[str, str]:
@@ -84,24 +95,25 @@ def _sections(run: RunData, name: str) -> list[str]:
     quiet, left_out = beliefs.quiet, run.play.observations.left_out
     kept = f" {quiet:,} others were up all the time, and no host thought them dead." if quiet else ""
     omitted = f" {left_out:,} later changes are left out." if left_out else ""
-    items = "".join(tag("li", escaped(one)) for one in curves.spread(run))
+    alive = _figure(curves.alive(run), _legend(ALIVE_LEGEND))
+    items = "".join(tag("li", escape(one)) for one in curves.spread(run))
     return [
         _section("What had to hold", _verdicts(run.play.verdicts) if run.play.verdicts else ""),
-        _section("What happened", _figure(strips.faults(run), _kinds())),
+        _section("What happened", _figure(strips.faults(run), _legend(EVENT_LEGEND))),
         _section(
             "Who knew what when",
-            tag("p", escaped(f"Each row is a host, and each column a moment.{kept}{omitted}"), class_="note")
-            + _figure(strips.knowledge(run, beliefs), _legend()),
+            tag("p", escape(f"Each row is a host, and each column a moment.{kept}{omitted}"), class_="note")
+            + _figure(strips.knowledge(run, beliefs), _legend(RASTER_LEGEND)),
         ),
         _section("How fast it was known", tag("ul", items) if items else ""),
-        _section("Leader and liveness", _figure(curves.leaders(run)) + _figure(curves.alive(run), _lines())),
+        _section("Leader and liveness", _figure(curves.leaders(run)) + alive),
         _section("What was sent", _figure(curves.traffic(run))),
         _section("Again", _again(run, name)),
     ]
 
 
 def _section(title: str, inside: str) -> str:
-    return tag("section", tag("h2", escaped(title)) + inside) if inside else ""
+    return tag("section", tag("h2", escape(title)) + inside) if inside else ""
 
 
 def _figure(inside: str, legend: str = "") -> str:
@@ -115,11 +127,11 @@ def _verdicts(verdicts: Sequence[Verdict]) -> str:
             tag("td", "✓ holds" if one.held else "✗ fails", class_="sign")
             + tag(
                 "td",
-                tag("span", escaped(one.when or "event"), class_="when")
-                + escaped(one.about.removeprefix(f"{one.when}: ")),
+                tag("span", escape(one.when or "event"), class_="when")
+                + escape(one.about.removeprefix(f"{one.when}: ")),
             )
-            + tag("td", escaped(one.what), class_="what")
-            + tag("td", escaped(seconds(one.at)), class_="at"),
+            + tag("td", escape(one.what), class_="what")
+            + tag("td", escape(seconds(one.at)), class_="at"),
             class_="good" if one.held else "bad",
         )
         for one in sorted(verdicts, key=lambda one: one.held)
@@ -128,26 +140,9 @@ def _verdicts(verdicts: Sequence[Verdict]) -> str:
     return tag("div", tag("table", tag("thead", tag("tr", head)) + tag("tbody", rows)), class_="scroll")
 
 
-def _keys(*keys: tuple[str, str]) -> str:
-    return tag(
-        "figcaption", "".join(tag("span", tag("i", class_=kind) + escaped(text)) for kind, text in keys), class_="keys"
-    )
-
-
-def _kinds() -> str:
-    return _keys(("k-fault", "a fault"), ("k-mend", "undoes one, or adds somebody"), ("k-else", "anything else"))
-
-
-def _legend() -> str:
-    return _keys(
-        ("k-alive", "up, and known to be"), ("k-unknown", "down or paused, and no host knows it"),
-        ("k-known", "down: few know … all know"), ("k-wrong", "up, but some … all think it dead"),
-        ("k-outside", "no member"),
-    )  # fmt: skip
-
-
-def _lines() -> str:
-    return _keys(("k-up", "up"), ("k-thought", "thought alive: median of all members"), ("k-band", "lowest to highest"))
+def _legend(text_by_class: dict[str, str]) -> str:
+    entries = (tag("span", tag("i", class_=name) + escape(text)) for name, text in text_by_class.items())
+    return tag("figcaption", "".join(entries), class_="keys")
 
 
 def _again(run: RunData, name: str) -> str:
@@ -161,35 +156,39 @@ def _again(run: RunData, name: str) -> str:
     commands += tag("p", "Anywhere:" if in_library else "In the folder of the script:", class_="note") + _command(play)
     what = "The result is the same, byte for byte." if run.play.trace else "Two real runs are never identical."
     noticed = sorted(run.play.observations.note_counts.items())
-    notes = "".join(tag("li", escaped(f"{name} ({count:,} times)")) for name, count in noticed)
-    unable = "".join(
-        tag("li", escaped(f"line {one.line}: {one.what} was not checked: {one.why}")) for one in run.limits
-    )
+    notes = "".join(tag("li", escape(f"{name} ({count:,} times)")) for name, count in noticed)
+    unable = "".join(tag("li", escape(f"line {one.line}: {one.what} was not checked: {one.why}")) for one in run.limits)
     return (
         commands
-        + tag("p", escaped(what), class_="note")
+        + tag("p", escape(what), class_="note")
         + (tag("h3", "What the daemons reported") + tag("ul", notes, class_="note") if notes else "")
         + (tag("h3", "What this world could not check") + tag("ul", unable, class_="note") if unable else "")
         + tag(
             "details",
-            tag("summary", "The script") + tag("pre", tag("code", escaped(run.origin.script.text)), tabindex=0),
+            tag("summary", "The script") + tag("pre", tag("code", escape(run.origin.script.text)), tabindex=0),
         )
     )
 
 
 def _command(line: str) -> str:
-    return tag("pre", tag("code", escaped(line)), class_="command", tabindex=0)
+    return tag("pre", tag("code", escape(line)), class_="command", tabindex=0)
 
 
 def _facts(run: RunData) -> str:
     """The values that the script of the page shows for each moment, as JSON."""
-    every = -(-len(run.series.samples) // MOST_FACTS)
+    every = ceil(len(run.series.samples) / MOST_FACTS)
     samples = [
         [one.at, sum(mesh.running for mesh in one.meshes), sum(mesh.median_alive for mesh in one.meshes),
          ", ".join(dict.fromkeys(mesh.leader or "nobody" for mesh in one.meshes)),
          round(one.volume / max(1e-9, one.at - before.at))]
         for before, one in list(pairwise(run.series.samples))[::every]
     ]  # fmt: skip
-    script_data = {"span": run.span, "left": strips.LEFT, "long": strips.LONG, "wide": strips.WIDE, "samples": samples}
+    script_data = {
+        "span": run.span,
+        "left": strips.LEFT,
+        "long": strips.AXIS_LENGTH,
+        "wide": strips.WIDTH,
+        "samples": samples,
+    }
     # The text must not end the element that contains it.
     return orjson.dumps(script_data).decode().replace("<", "\\u003c")

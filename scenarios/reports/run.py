@@ -9,6 +9,7 @@ from scenarios.playing.run_record import Run
 from scenarios.playing.stage import Limit
 from scenarios.playing.verdicts import Play, PlayedEvent
 from scenarios.script import actions as a
+from scenarios.script.verb import LastingFault
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,10 +18,8 @@ class EventSpan:
     until: float
     """When the event had happened to the last host, or was undone. Equal to `at` if it was over at once."""
     name: str
-    verb: str
+    action: a.Action
     hosts: tuple[str, ...]
-    ends: bool
-    """Whether the event only ends earlier ones of its kind."""
 
 
 class RunData:
@@ -37,22 +36,18 @@ class RunData:
 
     def _event_span(self, event: PlayedEvent) -> EventSpan:
         action = self._actions[event.index]
-        ends = a.only_ends(action)
-        if isinstance(action, a.LASTING) and not getattr(action, "lasts", 0.0) and not ends:
+        if action.stays:
             later = (other for other in self.play.events if other.index > event.index)
-            undoing = (other.at for other in later if isinstance(self._actions[other.index], _undone_by(action)))
-            until = next(undoing, self.play.seconds)
+            until = next((other.at for other in later if self._ends(event, other)), self.play.seconds)
         else:
             until = max(event.at, self._last_acts.get(event.index, 0.0))
-        return EventSpan(event.at, until, event.name, a.WORDS[type(action)], event.hosts, ends)
+        return EventSpan(event.at, until, event.name, action, event.hosts)
 
-
-def _undone_by(action: a.Action) -> tuple[type[a.Action], ...]:
-    match action:
-        case a.Partition() | a.Isolate():
-            return (a.Heal,)
-        case a.Pause():
-            return a.Resume, a.Kill, a.PowerOff
-        case a.DiskFull() | a.Traffic():
-            return ()
-    return (type(action),)
+    def _ends(self, event: PlayedEvent, later: PlayedEvent) -> bool:
+        """Whether a later event ends or replaces the effect of an event, on at least one of its hosts."""
+        if event.hosts and later.hosts and set(event.hosts).isdisjoint(later.hosts):
+            return False
+        action, other = self._actions[event.index], self._actions[later.index]
+        if isinstance(action, a.Pause) and isinstance(other, a.Kill | a.PowerOff):
+            return True
+        return action.is_ended_by(other) or (isinstance(action, LastingFault) and type(other) is type(action))

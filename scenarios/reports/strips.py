@@ -4,23 +4,22 @@ hosts."""
 from __future__ import annotations
 
 from collections.abc import Sequence
+from html import escape
 from math import floor, log10
 
 from scenarios.reports.liveness_raster import MOST_NAMED, Raster
-from scenarios.reports.markup import Colour, escaped, picture, seconds, tag
+from scenarios.reports.markup import Colour, picture, seconds, tag
 from scenarios.reports.run import EventSpan, RunData
+from scenarios.script.actions import WORDS, Heal
 from scenarios.script.model import group_of
+from scenarios.script.verb import Category
 
-WIDE, LEFT, LONG = 1100, 122, 960
-"""Lengths in every picture, in its own units: the width of the picture, the distance from its left edge to time 0, and
-the length of the time axis."""
+WIDTH = 1100
+LEFT = 122
+"""The distance from the left edge of a picture to time 0. Lengths are in the units of SVG."""
+AXIS_LENGTH = 960
 LANE = 22
 MOST_LANES = 24
-KINDS = {
-    "start": "mend", "resume": "mend", "heal": "mend", "join": "mend", "advertise": "mend",
-    "invite": "else", "traffic": "else", "leave": "else",
-}  # fmt: skip
-"""The kinds of verbs. All other verbs are faults."""
 LIGHT: tuple[Colour, ...] = (
     (0, 0, 0, 0), (226, 236, 233, 255),
     *((round(158 - 150 * k / 7), round(202 - 154 * k / 7), round(235 - 120 * k / 7), 255) for k in range(8)),
@@ -36,7 +35,7 @@ DARK: tuple[Colour, ...] = (
 
 
 def x_of(run: RunData, at: float) -> float:
-    return LEFT + LONG * min(1.0, max(0.0, at / run.span))
+    return LEFT + AXIS_LENGTH * min(1.0, max(0.0, at / run.span))
 
 
 def strip(run: RunData, name: str, height: float, inside: str, title: str) -> str:
@@ -47,8 +46,8 @@ def strip(run: RunData, name: str, height: float, inside: str, title: str) -> st
     )
     return tag(
         "svg",
-        tag("title", escaped(title)) + lines + inside + _axis(run, height),
-        viewBox=f"0 0 {WIDE} {height + 22:g}", role="img", class_=f"strip {name}", tabindex=0,
+        tag("title", escape(title)) + lines + inside + _axis(run, height),
+        viewBox=f"0 0 {WIDTH} {height + 22:g}", role="img", class_=f"strip {name}", tabindex=0,
     )  # fmt: skip
 
 
@@ -61,9 +60,9 @@ def steps(largest: float, wanted: int) -> list[float]:
 
 
 def _axis(run: RunData, height: float) -> str:
-    return tag("line", x1=LEFT, x2=LEFT + LONG, y1=height, y2=height, class_="axis") + "".join(
+    return tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=height, y2=height, class_="axis") + "".join(
         tag("line", x1=x_of(run, at), x2=x_of(run, at), y1=height, y2=height + 4, class_="axis")
-        + tag("text", escaped(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
+        + tag("text", escape(seconds(at)), x=x_of(run, at), y=height + 16, class_="tick middle")
         for at in _times(run.span)
     )
 
@@ -75,9 +74,6 @@ def _times(span: float) -> list[float]:
     return [step * k for k in range(int(span / step) + 1)]
 
 
-# Events.
-
-
 def faults(run: RunData) -> str:
     lanes: list[float] = []
     drawn = []
@@ -85,38 +81,40 @@ def faults(run: RunData) -> str:
     for event in run.events:
         text = _event_label(event, len(run.play.hosts))
         begin, end = x_of(run, event.at), x_of(run, event.until)
-        wide = 14 + 6.7 * len(text)
-        free = end + wide if end + wide < WIDE else max(end, begin + 8)
+        width = 14 + 6.7 * len(text)
+        free = end + width if end + width < WIDTH else max(end, begin + 8)
         lane = next(
-            (number for number, used_to in enumerate(lanes) if used_to + 14 < _starts(begin, end, wide)), len(lanes)
+            (number for number, used_to in enumerate(lanes) if used_to + 14 < _starts(begin, end, width)), len(lanes)
         )
         if lane >= MOST_LANES:
             left_out += 1
             continue
         lanes[lane : lane + 1] = [free]
-        drawn.append(_event(event, begin, end, wide, lane, text))
+        drawn.append(_event(event, begin, end, width, lane, text))
     more = tag("text", f"and {left_out} more", x=LEFT, y=LANE * len(lanes) + 14, class_="tick") if left_out else ""
     height = LANE * max(1, len(lanes)) + (LANE if left_out else 4)
     return strip(run, "faults", height, "".join(drawn) + more, "What was done, and when")
 
 
-def _starts(begin: float, end: float, wide: float) -> float:
-    return begin - 8 if end + wide < WIDE else begin - wide
+def _starts(begin: float, end: float, width: float) -> float:
+    return begin - 8 if end + width < WIDTH else begin - width
 
 
 def _event_label(event: EventSpan, all_hosts: int) -> str:
     count = len(event.hosts)
     some = f"{count} hosts" if count < all_hosts else "everyone"
     subjects = event.hosts[0] if count == 1 else some if count else ""
-    if event.ends:
+    if event.action.only_ends:
         subjects = f"ends for {subjects}" if subjects else "ends"
-    named = f"{event.name}: " if event.name != event.verb and not event.name.startswith(f"{event.verb}-") else ""
-    return f"{named}{event.verb} {subjects}".strip() if event.verb != "heal" else f"{named}heal"
+    verb = WORDS[type(event.action)]
+    named = f"{event.name}: " if event.name != verb and not event.name.startswith(f"{verb}-") else ""
+    return f"{named}{verb}" if isinstance(event.action, Heal) else f"{named}{verb} {subjects}".strip()
 
 
-def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, text: str) -> str:
+def _event(event: EventSpan, begin: float, end: float, width: float, lane: int, text: str) -> str:
     middle = lane * LANE + LANE / 2 + 2
-    kind = "mend" if event.ends else KINDS.get(event.verb, "fault")
+    category = Category.REPAIR if event.action.only_ends else event.action.category
+    kind = category.value
     bar = (
         tag("rect", x=begin, y=middle - 4, width=end - begin, height=8, rx=4, class_=f"bar {kind}")
         if end > begin + 1
@@ -124,57 +122,54 @@ def _event(event: EventSpan, begin: float, end: float, wide: float, lane: int, t
     )
     shape = (
         tag("circle", cx=begin, cy=middle, r=5.5, class_=f"mark {kind}")
-        if kind == "mend"
+        if category is Category.REPAIR
         else tag("path", d=f"M{begin:.1f} {middle - 7:g}l7 7l-7 7l-7-7z", class_=f"mark {kind}")
     )
-    right = end + wide < WIDE
+    right = end + width < WIDTH
     label = tag(
-        "text", escaped(text), x=(max(end, begin + 4) + 8) if right else begin - 11, y=middle + 4.2,
+        "text", escape(text), x=(max(end, begin + 4) + 8) if right else begin - 11, y=middle + 4.2,
         class_="label" if right else "label end",
     )  # fmt: skip
     named = ", ".join(event.hosts[:12]) + (f" and {len(event.hosts) - 12} more" if len(event.hosts) > 12 else "")
-    return tag("g", tag("title", escaped(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
-
-
-# Beliefs.
+    return tag("g", tag("title", escape(f"{seconds(event.at)}: {text}; {named}")) + bar + shape + label)
 
 
 def knowledge(run: RunData, raster: Raster) -> str:
     if not raster.rows:
         return ""
     least = 14.0 if len(raster.rows) <= MOST_NAMED else 1.0
-    high = max(least, min(18.0, 420 / len(raster.rows)))
-    height = high * len(raster.rows)
+    row_height = max(least, min(18.0, 420 / len(raster.rows)))
+    height = row_height * len(raster.rows)
     images = "".join(
-        tag("image", href=picture(raster.rows, palette), x=LEFT, y=0, width=LONG, height=height,
+        tag("image", href=picture(raster.rows, palette), x=LEFT, y=0, width=AXIS_LENGTH, height=height,
             preserveAspectRatio="none", class_=f"raster {scheme}")
         for scheme, palette in (("light", LIGHT), ("dark", DARK))
     )  # fmt: skip
     seams = "".join(
-        tag("line", x1=LEFT, x2=LEFT + LONG, y1=high * row, y2=high * row, class_="seam")
+        tag("line", x1=LEFT, x2=LEFT + AXIS_LENGTH, y1=row_height * row, y2=row_height * row, class_="seam")
         for row in range(1, len(raster.rows))
-        if high >= 6
+        if row_height >= 6
     )
-    if high >= 9:
+    if row_height >= 9:
         names = "".join(
-            tag("text", escaped(row[0]), x=LEFT - 8, y=high * (number + 0.5) + 4, class_="tick end")
+            tag("text", escape(row[0]), x=LEFT - 8, y=row_height * (number + 0.5) + 4, class_="tick end")
             for number, row in enumerate(raster.hosts)
         )
     else:
-        names = _groups(raster.hosts, high)
+        names = _groups(raster.hosts, row_height)
     title = "Who was up, and who was thought dead, by how many of those who should know"
     return strip(run, "minds", height, images + seams + names, title)
 
 
-def _groups(rows: Sequence[Sequence[str]], high: float) -> str:
+def _groups(rows: Sequence[Sequence[str]], row_height: float) -> str:
     """A bracket beside the rows of each group, with the name of the group if there is room."""
     named = [group_of(row[0]) for row in rows]
     found, begin = "", 0
     for number in range(1, len(named) + 1):
         if number == len(named) or named[number] != named[begin]:
-            top, bottom = high * begin + 1, high * number - 1
+            top, bottom = row_height * begin + 1, row_height * number - 1
             found += tag("path", d=f"M{LEFT - 4} {top:.1f}h-5V{bottom:.1f}h5", class_="bracket")
             if bottom - top >= 9:
-                found += tag("text", escaped(named[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
+                found += tag("text", escape(named[begin]), x=LEFT - 15, y=(top + bottom) / 2 + 4, class_="tick end")
             begin = number
     return found

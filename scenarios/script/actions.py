@@ -5,10 +5,10 @@ fields are the fields of the verb. The value of the first field can be written a
 
 To add a verb:
 
-1. Add its class here, to `Action`, and to the groups below `Action` that it belongs to.
-2. Carry it out in `simulated/actions.py` and `real/actions.py`, or in `playing/mesh_commands.py` if it is a command to
-   a daemon. If it changes which hosts run or reach each other, tell `playing/truth.py`.
-3. Add its row to `docs/scenarios.md`, a script to `library/`, and an entry to `FAULTS` in `searching/drawn_faults.py`.
+1. Add its class here and to `Action`. It declares the facts of `verb.py`, from which the director, the checks, the
+   reports and the search for failures know how to treat it. `Loss` is an example of a fault that lasts.
+2. Carry it out in `simulated/actions.py` and `real/actions.py`. A `Command` goes into `playing/mesh_commands.py`.
+3. Add its row to `docs/scenarios.md`, and a script to `library/`.
 4. Run `python -m tests.scenarios.schema >docs/scenario.schema.json`.
 """
 
@@ -17,8 +17,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Annotated
 
-from scenarios.script.selectors import EVERYONE, Selection
-from scenarios.script.values import FIRST, Count, Factor, Mesh, Offset, Seconds, Share, Sides, by_word
+from scenarios.script.selectors import EVERYONE, Rest, Selection
+from scenarios.script.values import FIRST, MOST, Count, Factor, Mesh, Offset, Seconds, Share, Sides, by_word
+from scenarios.script.verb import Category, Command, LastingFault, LinkFeature, News, RandomFault, Verb
 
 Hosts = Annotated[Selection, "which hosts"]
 Every = Annotated[Seconds, "the time between one host and the next; 0 is all at once"]
@@ -26,14 +27,20 @@ Lasts = Annotated[Seconds, "how long it lasts; 0 is until another event ends it"
 LastsAlone = Annotated[Seconds, "how long it lasts; 0 is to the end of the run"]
 FOREVER = Seconds(0.0)
 AT_ONCE = Seconds(0.0)
-AWAY, AN_HOUR, BETWEEN_PACKETS = Seconds(1.0), Seconds(3600.0), Seconds(0.5)
-FLAP_DOWN, FLAP_UP = Seconds(2.0), Seconds(5.0)
+AWAY = Seconds(1.0)
+AN_HOUR = Seconds(3600.0)
+BETWEEN_PACKETS = Seconds(0.5)
+FLAP_DOWN = Seconds(2.0)
+FLAP_UP = Seconds(5.0)
 FOUNDER = Selection(())
-NO_JUMP, NO_DRIFT = Offset(0.0), Factor(1.0)
+NO_JUMP = Offset(0.0)
+NO_DRIFT = Factor(1.0)
+SHORTEST = 0.05
+"""seconds. The shortest interval at which something may be repeated."""
 
 
 @dataclass(frozen=True, slots=True)
-class OfHosts:
+class OfHosts(Verb):
     """The fields of verbs that only name their hosts."""
 
     hosts: Hosts
@@ -43,66 +50,119 @@ class OfHosts:
 class Start(OfHosts):
     """Starts the daemon with the disk that it had. A host that is off is switched on first."""
 
+    category = Category.REPAIR
+    news = News.HOSTS_BACK
+
 
 class Stop(OfHosts):
     """Stops the daemon as a service manager does: it removes its interfaces. A paused daemon does so when it is
     resumed."""
 
+    news = News.HOSTS_GONE
+
 
 class Kill(OfHosts):
     """Kills the daemon like `kill -9`. Its host stays up, resets connections and refuses new ones. Its tunnels stay."""
+
+    news = News.HOSTS_GONE
 
 
 class PowerOff(OfHosts):
     """The host loses power without warning. Its disk stays."""
 
+    news = News.HOSTS_GONE
+
 
 @dataclass(frozen=True, slots=True)
-class Pause:
+class Pause(LastingFault):
     """Stops the daemon like SIGSTOP. Messages to it wait."""
 
     hosts: Hosts
     lasts: Lasts = FOREVER
     every: Every = AT_ONCE
 
+    news = News.HOSTS_GONE
+    in_random_scripts = RandomFault(2, "peers", (0.5, 2, 5, 12, 40), ("pause: {hosts: HOSTS, lasts: SECONDS}",))
+
+    def is_ended_by(self, later: Verb) -> bool:
+        return isinstance(later, Resume)
+
 
 class Resume(OfHosts):
     """Lets a paused daemon go on, like SIGCONT."""
 
+    category = Category.REPAIR
+    news = News.HOSTS_BACK
+
 
 @dataclass(frozen=True, slots=True)
-class Restart:
+class Restart(Verb):
     """Stops the daemon as `stop` does, then starts it again."""
 
     hosts: Hosts
     every: Every = AT_ONCE
     away: Annotated[Seconds, "how long it is down in between"] = AWAY
 
+    news = News.HOSTS_BACK
+
+    @property
+    def busy_for(self) -> float:
+        return self.away
+
+
+class Cut(Verb):
+    """A fault that drops the packets between some hosts until `heal`."""
+
+    news = News.LIVENESS
+    needs = LinkFeature.DROP
+    stays = True
+
+    def is_ended_by(self, later: Verb) -> bool:
+        return isinstance(later, Heal)
+
 
 @dataclass(frozen=True, slots=True)
-class Partition:
+class Partition(Cut):
     """Hosts on different sides cannot reach each other. Hosts on no side can reach only each other."""
 
     sides: Annotated[Sides, "two or more lists of hosts"]
 
+    def mistake(self) -> tuple[str, str] | None:
+        if len(self.sides) < 2:
+            return f"has {len(self.sides)} sides", "at least two"
+        if sum(Rest() in side for side in self.sides) > 1:
+            return "has `rest` twice", "it once"
+        return None
+
 
 @dataclass(frozen=True, slots=True)
-class Heal:
+class Heal(Verb):
     """Ends `partition`, `isolate` and `block`."""
 
     hosts: Annotated[Selection, "which hosts; only everyone is possible"] = EVERYONE
 
+    category = Category.REPAIR
+    news = News.LIVENESS
+    affects_network = True
+
+    def mistake(self) -> tuple[str, str] | None:
+        if self.hosts != EVERYONE:
+            return "always heals all hosts", "`heal:` without hosts"
+        return None
+
 
 @dataclass(frozen=True, slots=True)
-class Isolate:
+class Isolate(Cut):
     """Cuts one direction: nothing that these hosts send arrives, but they receive everything; or the opposite."""
 
     hosts: Hosts
     receiving: Annotated[bool, "yes for the opposite: they receive nothing, but what they send arrives"] = False
 
+    news = News.HOSTS_CUT_OFF
+
 
 @dataclass(frozen=True, slots=True)
-class Block:
+class Block(Cut):
     """Blocks everything between these hosts and others, or only UDP, which WireGuard uses. `heal` ends it."""
 
     hosts: Hosts
@@ -111,47 +171,96 @@ class Block:
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class Loss(LastingFault):
     """Loses this share of all messages. 0 % ends it."""
 
     share: Annotated[Share, "of the messages"]
     hosts: Annotated[Selection, "whose links, both ways"] = EVERYONE
     lasts: Lasts = FOREVER
 
+    needs = LinkFeature.DROP_AT_RANDOM
+    affects_network = True
+    # With more loss, a member of a small mesh sometimes loses four heartbeats in a row, and is thought dead.
+    in_random_scripts = RandomFault(2, "network", (10, 30, 90), ("loss: {share: 2 %, lasts: SECONDS}",))
+
+    @property
+    def only_ends(self) -> bool:
+        return not self.share
+
+    @property
+    def cuts_link(self) -> bool:
+        return self.share >= 1
+
 
 @dataclass(frozen=True, slots=True)
-class Delay:
+class Delay(LastingFault):
     """Delays each message. 0 ends it."""
 
     by: Annotated[Seconds, "how much, in each direction"]
     hosts: Annotated[Selection, "whose links, both ways"] = EVERYONE
     lasts: Lasts = FOREVER
 
+    needs = LinkFeature.DELAY
+    affects_network = True
+    in_random_scripts = RandomFault(1, "network", (10, 30, 90), ("delay: {by: 100 ms, lasts: SECONDS}",))
+
+    @property
+    def only_ends(self) -> bool:
+        return not self.by
+
 
 @dataclass(frozen=True, slots=True)
-class Duplicate:
+class Duplicate(LastingFault):
     """Delivers this share of all messages twice. 0 % ends it."""
 
     share: Annotated[Share, "of the messages"]
     lasts: Lasts = FOREVER
 
+    needs = LinkFeature.DUPLICATE
+    in_random_scripts = RandomFault(1, "network", (10, 60), ("duplicate: {share: 10 %, lasts: SECONDS}",))
+
+    @property
+    def only_ends(self) -> bool:
+        return not self.share
+
 
 @dataclass(frozen=True, slots=True)
-class Reorder:
+class Reorder(LastingFault):
     """Makes this share of all messages up to twenty times as slow, so that later ones overtake them. 0 % ends it."""
 
     share: Annotated[Share, "of the messages"]
     lasts: Lasts = FOREVER
 
+    needs = LinkFeature.DELAY
+    in_random_scripts = RandomFault(2, "network", (10, 60), ("reorder: {share: 5 %, lasts: SECONDS}",))
+
+    @property
+    def only_ends(self) -> bool:
+        return not self.share
+
 
 @dataclass(frozen=True, slots=True)
-class Flap:
+class Flap(LastingFault):
     """Takes the link down and up again and again."""
 
     hosts: Hosts
     lasts: Annotated[Seconds, "how long this goes on; afterwards the link is up"]
     down: Annotated[Seconds, "how long it is down each time"] = FLAP_DOWN
     up: Annotated[Seconds, "how long it is up each time"] = FLAP_UP
+
+    news = News.HOSTS_CUT_OFF
+    cuts_link = True
+    in_random_scripts = RandomFault(2, "peers", (10, 30, 60), ("flap: {hosts: HOSTS, lasts: SECONDS}",))
+
+    @property
+    def busy_for(self) -> float:
+        return self.lasts
+
+    def mistake(self) -> tuple[str, str] | None:
+        if not self.lasts or min(self.down, self.up) < SHORTEST or self.lasts > MOST * (self.down + self.up):
+            wrong = f"is down {self.down:g} s and up {self.up:g} s, for {self.lasts:g} s"
+            return wrong, f"{SHORTEST:g} s or longer each, at most {MOST} times"
+        return None
 
 
 class Roam(OfHosts):
@@ -164,31 +273,42 @@ class NatRebind(OfHosts):
 
 
 @dataclass(frozen=True, slots=True)
-class Clock:
+class Clock(Verb):
     """Makes the clocks of the host wrong: the wall clock jumps, and the monotonic clock runs at another speed."""
 
     hosts: Hosts
     jump: Annotated[Offset, "by how much the wall clock jumps"] = NO_JUMP
     drift: Annotated[Factor, "how many seconds the monotonic clock counts in a second"] = NO_DRIFT
 
+    news = News.LIVENESS
+    stays = True
+
+    def is_ended_by(self, later: Verb) -> bool:
+        if not isinstance(later, Clock):
+            return False
+        jumps_back = self.jump == NO_JUMP or self.jump * later.jump < 0
+        return jumps_back and NO_DRIFT in (self.drift, later.drift)
+
 
 @dataclass(frozen=True, slots=True)
-class DiskFull:
+class DiskFull(LastingFault):
     """The disk refuses every write."""
 
     hosts: Hosts
     lasts: LastsAlone = FOREVER
 
+    in_random_scripts = RandomFault(1, "peers", (10, 40, 90), ("disk-full: {hosts: HOSTS, lasts: SECONDS}",))
+
 
 @dataclass(frozen=True, slots=True)
-class CorruptState:
+class CorruptState(Verb):
     """Makes the database on the disk unreadable. The keys stay. The daemon notices at its next start."""
 
     hosts: Hosts
 
 
 @dataclass(frozen=True, slots=True)
-class CopyState:
+class CopyState(Verb):
     """Gives these hosts, whose daemons are down, a copy of another host's state directory and configuration, like a
     cloned virtual machine: the same keys, name and meshes at another address."""
 
@@ -197,25 +317,30 @@ class CopyState:
 
 
 @dataclass(frozen=True, slots=True)
-class Join:
+class Join(Command):
     """These hosts join a mesh. Its founder invites them with one token that has as many uses."""
 
     hosts: Hosts
     mesh: Mesh = FIRST
     every: Every = AT_ONCE
 
+    category = Category.REPAIR
+    news = News.MEMBERSHIP
+
 
 @dataclass(frozen=True, slots=True)
-class Leave:
+class Leave(Command):
     """These hosts leave a mesh."""
 
     hosts: Hosts
     mesh: Mesh = FIRST
     every: Every = AT_ONCE
 
+    news = News.MEMBERSHIP
+
 
 @dataclass(frozen=True, slots=True)
-class Invite:
+class Invite(Command):
     """The founder makes a token. Later `join`s of this mesh use it."""
 
     uses: Annotated[Count, "how many hosts can use it"]
@@ -224,15 +349,18 @@ class Invite:
 
 
 @dataclass(frozen=True, slots=True)
-class Evict:
+class Evict(Command):
     """The founder, who is an admin, evicts these hosts."""
 
     hosts: Hosts
     mesh: Mesh = FIRST
 
+    category = Category.FAULT
+    news = News.MEMBERSHIP
+
 
 @dataclass(frozen=True, slots=True)
-class MakeAdmin:
+class MakeAdmin(Command):
     """The founder makes these hosts admins."""
 
     hosts: Hosts
@@ -240,7 +368,7 @@ class MakeAdmin:
 
 
 @dataclass(frozen=True, slots=True)
-class Rules:
+class Rules(Command):
     """An admin gives a mesh rules that allow everything, or nothing."""
 
     allow: Annotated[bool, "whether they allow everything"]
@@ -249,27 +377,45 @@ class Rules:
 
 
 @dataclass(frozen=True, slots=True)
-class Advertise:
+class Advertise(Verb):
     """The probe of these hosts succeeds again, so they advertise what is behind them (`advertises` of their group)."""
 
     hosts: Hosts
 
+    category = Category.REPAIR
+
 
 @dataclass(frozen=True, slots=True)
-class Withdraw:
+class Withdraw(Verb):
     """The probe of these hosts fails, so they withdraw what is behind them."""
 
     hosts: Hosts
 
+    stays = True
+
+    def is_ended_by(self, later: Verb) -> bool:
+        return isinstance(later, Advertise)
+
 
 @dataclass(frozen=True, slots=True)
-class Traffic:
+class Traffic(Verb):
     """Sends packets from these hosts to others at regular intervals, for the check `outage`."""
 
     hosts: Annotated[Selection, "who sends"]
     to: Annotated[Selection, "to whom; if there are many pairs, 100 are drawn"]
     lasts: LastsAlone = FOREVER
     each: Annotated[Seconds, "time between two packets"] = BETWEEN_PACKETS
+
+    category = Category.OTHER
+
+    @property
+    def stays(self) -> bool:
+        return not self.lasts
+
+    def mistake(self) -> tuple[str, str] | None:
+        if self.each < SHORTEST:
+            return f"has {self.each:g} s between two packets", f"{SHORTEST:g} s or longer"
+        return None
 
 
 Action = (
@@ -279,23 +425,3 @@ Action = (
 )  # fmt: skip
 VERBS: dict[str, type[Action]] = by_word(Action)
 WORDS = {kind: word for word, kind in VERBS.items()}
-GONE = (Stop, Kill, PowerOff, Pause)
-BACK = (Start, Resume, Restart)
-"""Actions after which hosts are gone, or back."""
-CHANGES_NO_MEMBER = (
-    Loss, Delay, Duplicate, Reorder, Roam, NatRebind, DiskFull, CorruptState, CopyState, Invite, Advertise, Withdraw,
-    Traffic, MakeAdmin, Rules,
-)  # fmt: skip
-"""Actions after which no host is gone, back, new or no longer a member. So `known-by-all` has nothing to check."""
-ONE_AT_A_TIME = (Pause, Loss, Delay, Duplicate, Reorder, Flap, DiskFull)
-"""Faults that can end by themselves. A host has only one of each kind at a time: the last one."""
-LASTING = (Partition, Isolate, Pause, Loss, Delay, Duplicate, Reorder, DiskFull, Traffic)
-"""Actions that last until they are undone, unless they have `lasts`."""
-
-
-def only_ends(action: Action) -> bool:
-    """Whether an action is not a fault, but only ends earlier faults of its kind: `loss: 0 %`, `delay: 0`."""
-    match action:
-        case Loss(share=0.0) | Duplicate(share=0.0) | Reorder(share=0.0) | Delay(by=0.0):
-            return True
-    return False

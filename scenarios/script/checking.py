@@ -12,11 +12,9 @@ from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Expectation, Group, Script, When
 from scenarios.script.names import NameKind, references, selectors
 from scenarios.script.selectors import EVERYONE, RESERVED, Rest
-from scenarios.script.values import MOST
+from scenarios.script.verb import News
 
 GONE_OR_BACK = "an event after which hosts are gone, back or new"
-SHORTEST = 0.05
-"""seconds. The shortest interval at which something may be repeated."""
 ONE_WORD_SELECTORS = ("everyone", "running", "down", "leader")
 MAX_LISTED_LINES = 3
 Report = Callable[[str, str], None]
@@ -40,8 +38,6 @@ class ScriptChecker:
         self._check_timeline()
         for expectation in self.script.expect:
             self._check_expectation(expectation)
-
-    # Hosts.
 
     def _check_group(self, group: Group, report: Report) -> None:
         if group.name in RESERVED:
@@ -80,8 +76,6 @@ class ScriptChecker:
             for mesh in meshes:
                 self._check_name("mesh", mesh, report)
 
-    # The timeline.
-
     def _check_timeline(self) -> None:
         earlier: list[str] = []
         last = 0.0
@@ -97,19 +91,10 @@ class ScriptChecker:
             earlier.append(event.name)
 
     def _check_action(self, action: a.Action, report: Report) -> None:
-        groups = self.script.possible_groups(getattr(action, "hosts", EVERYONE))
+        if mistake := action.mistake():
+            report(*mistake)
+        groups = self.script.possible_groups(EVERYONE if action.selection is None else action.selection)
         match action:
-            case a.Partition(sides) if len(sides) < 2:
-                report(f"has {len(sides)} sides", "at least two")
-            case a.Partition(sides) if sum(Rest() in side for side in sides) > 1:
-                report("has `rest` twice", "it once")
-            case a.Flap(_, lasts, down, up) if not lasts or min(down, up) < SHORTEST or lasts > MOST * (down + up):
-                mistake = f"is down {down:g} s and up {up:g} s, for {lasts:g} s"
-                report(mistake, f"{SHORTEST:g} s or longer each, at most {MOST} times")
-            case a.Traffic(each=each) if each < SHORTEST:
-                report(f"has {each:g} s between two packets", f"{SHORTEST:g} s or longer")
-            case a.Heal(hosts) if hosts != EVERYONE:
-                report("always heals all hosts", "`heal:` without hosts")
             case a.Advertise() | a.Withdraw() if not any(group.advertises for group in groups):
                 report("needs hosts that advertise something", "hosts of a group with `advertises`")
             case a.NatRebind() if not any(group.nat for group in groups):
@@ -119,7 +104,7 @@ class ScriptChecker:
                     report("needs hosts outside the mesh", "hosts of a group with `begins: outside`, or some that left")
 
     def _check_condition(self, line: int, check: e.Check, earlier: list[str]) -> None:
-        """For the check under `after` of an event."""
+        """Report the mistakes in the check under `after` of an event."""
         report = partial(self.add_mistake, line, "after")
         self._check_names(check, earlier, report)
         if isinstance(check, e.OF_ALL_TIME):
@@ -127,8 +112,6 @@ class ScriptChecker:
             report(mistake, "a check that can start to hold")
         if isinstance(check, e.KnownByAll) and earlier:
             self._check_knowable(line, check, self.script.index_of(check.event) if check.event else len(earlier) - 1)
-
-    # Expectations.
 
     def _check_expectation(self, expectation: Expectation) -> None:
         script, check, is_eventual = self.script, expectation.check, expectation.when is When.EVENTUALLY
@@ -165,10 +148,8 @@ class ScriptChecker:
                 checked, changed = self.script.mesh(check.mesh), self.script.mesh(mesh)
                 if checked != changed:
                     report(f"is about {checked}, and {event.name} about {changed}", f"`mesh: {changed}`")
-            case action if isinstance(action, a.CHANGES_NO_MEMBER):
+            case action if action.news is News.NONE:
                 report(f"after {a.WORDS[type(action)]} no host is gone, back or new", GONE_OR_BACK)
-
-    # Names.
 
     def _check_names(self, item: a.Action | e.Check, events: Collection[str], report: Report) -> None:
         if Rest() in selectors(item) and not isinstance(item, a.Partition):

@@ -10,7 +10,7 @@ from ipaddress import IPv6Network
 from math import floor
 from typing import Annotated, Literal
 
-from scenarios.script.actions import Action, Flap
+from scenarios.script.actions import Action
 from scenarios.script.expectations import Check
 from scenarios.script.selectors import Named, Part, Selection, Some
 from scenarios.script.values import Seconds, Share
@@ -18,7 +18,8 @@ from smeg.errors import LocalError
 
 REST = "rest"
 GroupSize = int | Share | Literal["rest"]
-NO_TIME, LASTS = Seconds(0.0), Seconds(10.0)
+NO_TIME = Seconds(0.0)
+LASTS = Seconds(10.0)
 NO_LOSS = Share(0.0)
 SETTINGS = {
     "heartBeatInterval": "heartbeat_interval",
@@ -155,11 +156,8 @@ class Script:
         for event in self.timeline:
             begins = float(event.at) if event.at is not None else end + float(event.wait)
             begins = max(begins, found[-1][0] if found else 0.0)
-            end = begins + float(getattr(event.action, "away", 0.0))
-            lasts = float(getattr(event.action, "lasts", 0.0))
-            if isinstance(event.action, Flap):
-                end += lasts
-            found.append((begins, max(end, begins + lasts)))
+            end = begins + event.action.busy_for
+            found.append((begins, max(end, begins + event.action.duration)))
         return found
 
     def mesh(self, name: str) -> str:
@@ -188,7 +186,7 @@ class Script:
         return {mesh: self.first_members(mesh, nodes)[0] for mesh in self.meshes}
 
     def actions_and_checks(self) -> list[tuple[int, Action | Check]]:
-        """Each with its line."""
+        """All actions and checks, each with its line."""
         of_events = [(event.line, item) for event in self.timeline for item in (event.action, event.after) if item]
         return [*of_events, *((one.line, one.check) for one in self.expect)]
 
@@ -229,10 +227,8 @@ class Script:
         if not rest_groups and left >= (1 if self.fixed else len(self.hosts)):
             hint = (f"--nodes {self.fixed}, or " if self.fixed else "") + "a group with `count: rest`"
             raise LocalError("too-many-nodes", f"{where}: their counts add up to {nodes - left}, not {nodes}", hint)
-        counts.update(
-            (name, left // len(rest_groups) + (index < left % len(rest_groups)))
-            for index, name in enumerate(rest_groups)
-        )
+        for index, name in enumerate(rest_groups):
+            counts[name] = len(range(index, left, len(rest_groups)))
         return {group.name: counts[group.name] for group in self.hosts}
 
     def names(self, nodes: int) -> Iterator[tuple[str, Group]]:

@@ -89,8 +89,6 @@ class ScriptReader(YamlReader):
             ScriptChecker(script, lines, self.add_mistake, self._did_you_mean).check()
         self.script = script
 
-    # Parts of a script.
-
     def _hosts(self, entry: tuple[int, Node] | None) -> tuple[Group, ...]:
         groups: list[Group] = []
         if entry is None:
@@ -182,9 +180,8 @@ class ScriptReader(YamlReader):
         line, node = entry
         if isinstance(node, ScalarNode):
             if node.value not in CHECKS:
-                self.add_mistake(
-                    line, location, f"{plain(node.value)} is not a check", self._did_you_mean(node.value, CHECKS)
-                )
+                expected = self._did_you_mean(node.value, CHECKS)
+                self.add_mistake(line, location, f"{plain(node.value)} is not a check", expected)
                 return None
             return self._build(CHECKS[node.value], ScalarNode("", ""), node.value, line)
         before = len(self.mistakes)
@@ -220,8 +217,6 @@ class ScriptReader(YamlReader):
         if made is not None:
             yield Expectation(line, when, made, _text(node), within, after)
 
-    # Mappings and lists.
-
     def _known(self, node: Node, location: str, known: Collection[str], expected: str = "") -> Entries:
         """The entries of a mapping whose keys are in `known`. Other keys are mistakes."""
         entries = self._entries(node, location, expected or f"a mapping of some of {', '.join(known)}")
@@ -243,8 +238,6 @@ class ScriptReader(YamlReader):
             self.add_mistake(line_of(node), location, f"has {len(node.value)} entries", f"at most {most}")
             return
         yield from node.value
-
-    # Values.
 
     def _values(self, node: Node, location: str, kind: Kind) -> tuple[Any, ...]:
         """The values in a list, or the value of a single scalar."""

@@ -101,7 +101,7 @@ class BridgeBetween:
 
 Selector = Everyone | Rest | Running | Down | Named | Of | OfRole | Leader | Next | Part | Some | PeerOf | BridgeBetween
 Selection = NewType("Selection", tuple[Selector, ...])
-"""All hosts that any of these selectors means."""
+"""Several selectors. It means the union of their hosts."""
 
 EVERYONE = Selection((Everyone(),))
 NAME = r"[a-z][a-z0-9-]{0,45}"

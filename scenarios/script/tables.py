@@ -20,8 +20,6 @@ ABOUT_EVENTUALLY = ("within", "after")
 
 @dataclass(frozen=True, slots=True)
 class Spec:
-    """One key of a mapping."""
-
     field: str
     type: object
     kind: Kind

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from scenarios.playing.director import Director
+from scenarios.playing.run_record import Run
 from scenarios.playing.statuses import UNABLE
 from scenarios.playing.verdicts import Play, Verdict
 from scenarios.script import actions as a
@@ -20,19 +21,6 @@ from smeg.errors import LocalError
 DEFECTS = ("actor-failed", "never-at-rest", "never-formed", "daemon-ended")
 """Codes of errors that are not the fault of the script."""
 IMPOSSIBLE_EVENT = "cannot be done"
-OF_THE_NETWORK = (a.Heal, a.Loss, a.Delay)
-"""Verbs that have hosts, but usually affect all of them."""
-
-
-@dataclass(frozen=True, slots=True)
-class Case:
-    """Everything that determines a run."""
-
-    script: Script
-    nodes: int
-    seed: int
-    patience: float = 1.0
-    """The factor by which time limits are multiplied."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,12 +36,12 @@ class Outcome:
     """The lines in the script of all expectations that failed."""
 
 
-def attempt(case: Case, enough: Collection[str] = ()) -> Outcome:
+def attempt(run: Run, enough: Collection[str] = ()) -> Outcome:
     """Play a script to its end, or until one of the checks in `enough` has failed. Raises `LocalError` if the simulated
     world cannot play the script."""
-    script = case.script
-    check_hosts(script, case.nodes)
-    stage = SimulatedStage(script, case.nodes, case.seed)
+    script = run.script
+    check_hosts(script, run.nodes)
+    stage = SimulatedStage(script, run.nodes, run.seed)
     fatal = [limit for limit in stage.limits if limit.fatal]
     if fatal:
         hint = "leave out what is named above"
@@ -66,7 +54,7 @@ def attempt(case: Case, enough: Collection[str] = ()) -> Outcome:
     before = logging.root.manager.disable
     logging.disable(logging.CRITICAL)
     try:
-        done = Director(script, stage, case.nodes, case.seed, patience=case.patience, enough=fails).play()
+        done = Director(script, stage, run.nodes, run.seed, patience=run.patience, enough=fails).play()
     except LocalError as error:
         if error.problem.code not in DEFECTS:
             raise
@@ -101,5 +89,5 @@ def _actions(script: Script, done: Play) -> Counter[str]:
     counted: Counter[str] = Counter()
     for one in done.events:
         action = script.timeline[one.index].action
-        counted[a.WORDS[type(action)]] += 1 if isinstance(action, OF_THE_NETWORK) else max(1, len(one.hosts))
+        counted[a.WORDS[type(action)]] += 1 if action.affects_network else max(1, len(one.hosts))
     return counted

@@ -11,13 +11,13 @@ from typing import Any
 import click
 
 from scenarios.playing import run_record
-from scenarios.playing.run_record import MOST_SEED, check_writable
+from scenarios.playing.run_record import MOST_SEED, Run, check_writable
 from scenarios.playing.statuses import FAILED, HELD, INTERRUPTED, end, say
 from scenarios.script.files import find, legible
 from scenarios.script.model import LARGEST
 from scenarios.script.reading import read
 from scenarios.script.writing import write
-from scenarios.searching.attempt import Case, attempt
+from scenarios.searching.attempt import attempt
 from scenarios.searching.drawing import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
@@ -61,29 +61,28 @@ def shrink_command(
     FILE is a scenario or the record of a run. The result has as few hosts and events as possible.
     """
     source = find(file)
-    end(lambda: _shrink(source, _case(source, nodes, seed), seeds, tries, out))
+    end(lambda: _shrink(source, _first_run(source, nodes, seed), seeds, tries, out))
 
 
-def _case(path: Path, nodes: int | None, seed: int | None) -> Case:
+def _first_run(path: Path, nodes: int | None, seed: int | None) -> Run:
     if path.suffix == ".json":
-        origin = run_record.read(path).origin
-        patience = origin.patience
-        if origin.world == "real":
+        run = run_record.read(path).origin
+        if run.world == "real":
             say(f"{legible(path)} is the record of a real run, and is shrunk in the simulated world")
-            patience = 1.0
-        return Case(origin.script, nodes or origin.nodes, origin.seed if seed is None else seed, patience)
+            run = replace(run, world="simulated", patience=1.0)
+        return replace(run, nodes=nodes or run.nodes, seed=run.seed if seed is None else seed)
     script, _ = read(path)
-    return Case(script, nodes or script.nodes, 1 if seed is None else seed)
+    return Run(script, nodes or script.nodes, 1 if seed is None else seed, "simulated")
 
 
-def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None) -> int:
+def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) -> int:
     path = out or Path(f"{first.script.name}-shrunk.yaml")
     if path.exists() and path.samefile(source):
         raise LocalError("own-script", f"{legible(path)} is the script itself", "name another file by --out")
     run_record.check_writable(path)
     for seed in range(first.seed, first.seed + seeds):
-        case = replace(first, seed=seed)
-        outcome = attempt(case)
+        run = replace(first, seed=seed)
+        outcome = attempt(run)
         if outcome.failures:
             break
         say(f"everything holds with seed {seed}")
@@ -91,11 +90,11 @@ def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None)
         hint = "name a seed with which it fails (--seed), or try more of them (--seeds)"
         raise LocalError("does-not-fail", f"{first.script.name} does not fail", hint)
     for words in outcome.failures.values():
-        say(f"seed {case.seed}: {words}")
-    shrunk = Shrinker(case, outcome, attempt, tries, say).shrink()
-    text = write(shrunk.case.script, header_comment(shrunk, case, path))
+        say(f"seed {run.seed}: {words}")
+    shrunk = Shrinker(run, outcome, attempt, tries, say).shrink()
+    text = write(shrunk.run.script, header_comment(shrunk, run, path))
     run_record.write_file(path, text.encode(), "name another one by --out")
-    small = shrunk.case
+    small = shrunk.run
     size = f"{small.nodes} hosts, {len(small.script.timeline)} events, seed {small.seed}"
     click.echo(f"{legible(path)}: {size}, after {shrunk.runs} runs")
     if shrunk.exhausted:
@@ -117,20 +116,14 @@ def _shrink(source: Path, first: Case, seeds: int, tries: int, out: Path | None)
     type=click.Path(path_type=Path, file_okay=False),
     help="A folder for failures. The next soak with it continues.",
 )
-@click.option(
-    "--tries",
-    type=Whole(1, 10_000),
-    default=60,
-    show_default=True,
-    help="The limit on runs to reduce a failure.",
-)
+@click.option("--tries", type=Whole(1, 10_000), default=60, show_default=True, help="Runs to reduce one failure.")
 def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path | None, tries: int) -> None:
     """Play random scenarios in the simulator to find failures."""
-    bounds = SoakLimits(minutes, hours, jobs, tries)
-    end(lambda: _soak(seed, bounds, keep))
+    limits = SoakLimits(minutes, hours, jobs, tries)
+    end(lambda: _soak(seed, limits, keep))
 
 
-def _soak(seed: int, bounds: SoakLimits, keep: Path | None) -> int:
+def _soak(seed: int, limits: SoakLimits, keep: Path | None) -> int:
     account = load(keep, seed) if keep is not None else SoakState(seed, seed)
     if keep is not None:
         check_writable(keep / ACCOUNT)
@@ -139,7 +132,7 @@ def _soak(seed: int, bounds: SoakLimits, keep: Path | None) -> int:
         say(f"continues with seed {account.following}: {account.hours:.1f} virtual hours so far")
     interrupted = False
     try:
-        soak(account, bounds, keep, say)
+        soak(account, limits, keep, say)
     except KeyboardInterrupt:
         interrupted = True
         say("interrupted")

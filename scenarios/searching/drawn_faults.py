@@ -1,59 +1,47 @@
-"""Draws random faults from a table of everything that the simulated world can play and undo.
+"""Draws random faults from `FAULTS`. A `LastingFault` brings its own entry (`script/verb.py`).
 
-Faults may overlap. But a host has at most one of them at a time, and so has the network of each kind. At most a third
-of the peers of a mesh are away at the same time, except in a catastrophe.
+Faults may overlap. But a host has at most one at a time, and the network one of each verb. At most a third of the
+peers of a mesh are away at the same time, except in a catastrophe.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from random import Random
 
+from scenarios.script.actions import VERBS
 from scenarios.script.model import Begins, Script, group_of
+from scenarios.script.verb import LastingFault, RandomFault, Target
 
 
-@dataclass(frozen=True, slots=True)
-class Fault:
-    weight: int
-    """How often it is drawn, compared with the others."""
-    target: str
-    """The hosts with this fault. `Faults` chooses them."""
-    lasts: tuple[float, ...]
-    """seconds, one of which is drawn."""
-    events: tuple[str, ...]
-    """The events that begin and end it. HOSTS stands for its hosts, MESH for their mesh, SECONDS for its length, and
-    NAME for its first event."""
+def _of_verbs(target: Target) -> list[RandomFault]:
+    """The faults with this target that the classes of verbs declare."""
+    faults = (verb.in_random_scripts for verb in VERBS.values() if issubclass(verb, LastingFault))
+    return [fault for fault in faults if fault.target == target]
 
 
 AWAY = (2, 5, 20, 45, 60)
 FAULTS = (
-    Fault(2, "peers", AWAY, ("power-off: HOSTS", "start: of NAME")),
-    Fault(2, "peers", AWAY, ("kill: HOSTS", "start: of NAME")),
-    Fault(1, "peers", AWAY, ("stop: HOSTS", "start: {hosts: of NAME, every: 1 s}")),
-    Fault(1, "peers", (11, 31), ("power-off: HOSTS", "corrupt-state: of NAME", "start: of NAME")),
-    Fault(2, "peers", (0.2, 1, 5, 20), ("restart: {hosts: HOSTS, away: SECONDS}",)),
-    Fault(2, "peers", (0.5, 2, 5, 12, 40), ("pause: {hosts: HOSTS, lasts: SECONDS}",)),
-    Fault(2, "peers", (10, 30, 60), ("flap: {hosts: HOSTS, lasts: SECONDS}",)),
-    Fault(1, "peers", (10, 40, 90), ("disk-full: {hosts: HOSTS, lasts: SECONDS}",)),
-    Fault(1, "peers", (1,), ("clock: {hosts: HOSTS, jump: -10 min, drift: 1.005}",)),
-    Fault(1, "clients", AWAY, ("power-off: HOSTS", "start: of NAME")),
-    Fault(1, "clients", (1,), ("roam: HOSTS",)),
-    Fault(1, "clients", (1,), ("nat-rebind: HOSTS",)),
-    Fault(1, "cut off", (2, 10, 40), ("isolate: HOSTS", "heal: ")),
-    Fault(1, "cut off", (2, 10, 40), ("isolate: {hosts: HOSTS, receiving: yes}", "heal: ")),
-    Fault(2, "one side", (1, 4, 12, 40, 90), ("partition: [HOSTS, rest]", "heal: ")),
-    # With more loss in small meshes, a living member is sometimes thought dead, because four heartbeats in a row are
-    # lost.
-    Fault(2, "network", (10, 30, 90), ("loss: {share: 2 %, lasts: SECONDS}",)),
-    Fault(1, "network", (10, 30, 90), ("delay: {by: 100 ms, lasts: SECONDS}",)),
-    Fault(1, "network", (10, 60), ("duplicate: {share: 10 %, lasts: SECONDS}",)),
-    Fault(2, "network", (10, 60), ("reorder: {share: 5 %, lasts: SECONDS}",)),
-    Fault(4, "exit", (3, 20), ("withdraw: HOSTS", "advertise: HOSTS")),
-    Fault(2, "outsider", (15,), ("join: {hosts: HOSTS, mesh: MESH}",)),
-    Fault(1, "member", (15,), ("leave: {hosts: HOSTS, mesh: MESH}",)),
-    Fault(1, "member", (15,), ("evict: {hosts: HOSTS, mesh: MESH}",)),
-    Fault(6, "most", (1, 10, 60), ("power-off: HOSTS", "start: {hosts: of NAME, every: 0.5 s}")),
-    Fault(6, "most", (1, 10, 60), ("kill: HOSTS", "start: of NAME")),
+    RandomFault(2, "peers", AWAY, ("power-off: HOSTS", "start: of NAME")),
+    RandomFault(2, "peers", AWAY, ("kill: HOSTS", "start: of NAME")),
+    RandomFault(1, "peers", AWAY, ("stop: HOSTS", "start: {hosts: of NAME, every: 1 s}")),
+    RandomFault(1, "peers", (11, 31), ("power-off: HOSTS", "corrupt-state: of NAME", "start: of NAME")),
+    RandomFault(2, "peers", (0.2, 1, 5, 20), ("restart: {hosts: HOSTS, away: SECONDS}",)),
+    *_of_verbs("peers"),
+    RandomFault(1, "peers", (1,), ("clock: {hosts: HOSTS, jump: -10 min, drift: 1.005}",)),
+    RandomFault(1, "clients", AWAY, ("power-off: HOSTS", "start: of NAME")),
+    RandomFault(1, "clients", (1,), ("roam: HOSTS",)),
+    RandomFault(1, "clients", (1,), ("nat-rebind: HOSTS",)),
+    *_of_verbs("clients"),
+    RandomFault(1, "isolated peer", (2, 10, 40), ("isolate: HOSTS", "heal: ")),
+    RandomFault(1, "isolated peer", (2, 10, 40), ("isolate: {hosts: HOSTS, receiving: yes}", "heal: ")),
+    RandomFault(2, "one side", (1, 4, 12, 40, 90), ("partition: [HOSTS, rest]", "heal: ")),
+    *_of_verbs("network"),
+    RandomFault(4, "exit", (3, 20), ("withdraw: HOSTS", "advertise: HOSTS")),
+    RandomFault(2, "outsider", (15,), ("join: {hosts: HOSTS, mesh: MESH}",)),
+    RandomFault(1, "member", (15,), ("leave: {hosts: HOSTS, mesh: MESH}",)),
+    RandomFault(1, "member", (15,), ("evict: {hosts: HOSTS, mesh: MESH}",)),
+    RandomFault(6, "most hosts", (1, 10, 60), ("power-off: HOSTS", "start: {hosts: of NAME, every: 0.5 s}")),
+    RandomFault(6, "most hosts", (1, 10, 60), ("kill: HOSTS", "start: of NAME")),
 )
 CATASTROPHES = 0.1
 """The share of the scripts in which most hosts may be away for a while."""
@@ -90,7 +78,7 @@ class Faults:
 
     def add_random(self) -> None:
         """Add a random fault, unless it is impossible now. Then let some time pass."""
-        faults = [fault for fault in FAULTS if fault.target != "most" or self.catastrophe]
+        faults = [fault for fault in FAULTS if fault.target != "most hosts" or self.catastrophe]
         (fault,) = self._chance.choices(faults, [fault.weight for fault in faults])
         mesh = self._chance.choice(list(self._topology.meshes))
         hosts, busy = self._choose_hosts(fault, mesh)
@@ -102,7 +90,7 @@ class Faults:
         """The time in seconds at which all faults are over."""
         return round(max([self._at, *self._busy.values()]) + 1.0, 3)
 
-    def _add(self, fault: Fault, mesh: str, hosts: str, busy: list[str]) -> None:
+    def _add(self, fault: RandomFault, mesh: str, hosts: str, busy: list[str]) -> None:
         calm, lasts = self._is_calm(), self._chance.choice(fault.lasts)
         verb = fault.events[0].partition(":")[0]
         name = f"{verb}-{len(self.events) + 1}"
@@ -136,9 +124,7 @@ class Faults:
         hosts = self._topology.names(self._topology.nodes)
         return [name for name, group in hosts if group.begins is begins and role in ("", group.role)]
 
-    # The hosts that have a fault.
-
-    def _choose_hosts(self, fault: Fault, mesh: str) -> tuple[str, list[str]]:
+    def _choose_hosts(self, fault: RandomFault, mesh: str) -> tuple[str, list[str]]:
         """The hosts of a fault as they are written in a script, and the names that are busy meanwhile. Nothing is busy
         if the fault is impossible now."""
         peers = self._hosts("peer")
@@ -152,7 +138,7 @@ class Faults:
                 return self._some(peers, room)
             case "clients":
                 return self._some(self._hosts("client"), 2)
-            case "cut off" if self._is_free("cut"):
+            case "isolated peer" if self._is_free("cut"):
                 hosts, busy = self._some(peers, min(1, room))
                 return hosts, [*busy, "cut"] if busy else []
             case "one side" if self._is_free("cut", ALL):
@@ -166,7 +152,7 @@ class Faults:
                 return _listed([self._outsiders.pop()]), [ALL]
             case "member" if self._is_calm():
                 return self._leaver(mesh)
-            case "most" if self._is_calm():
+            case "most hosts" if self._is_calm():
                 return self._chance.choice(("everyone", "70 %")), [ALL, "cut"]
         return "", []
 

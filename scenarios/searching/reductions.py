@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
-from scenarios.script.model import SMALLEST, Event, Group, Script, When, group_of
+from scenarios.script.model import SMALLEST, Event, Script, When, group_of
 from scenarios.script.names import references
-from scenarios.script.selectors import EVERYONE, Named, Selection
+from scenarios.script.selectors import EVERYONE, Named
 from scenarios.script.values import Seconds
 
 
@@ -79,15 +79,12 @@ def without_mesh(script: Script, name: str) -> Script | None:
         elif remaining:
             named[remaining[0]] = (*named[remaining[0]], group)
     smaller = replace(script, meshes=named, bridges=bridges)
-    meshless = [group.name for group in script.hosts if not _is_somewhere(smaller, group)]
+    in_meshes = set(bridges).union(*named.values())
+    meshless = [group.name for group in script.hosts if group.name not in in_meshes]
     found: Script | None = _without_items(script, smaller, lambda item: name in references(item, "mesh"))
     for group in meshless:
         found = without_group(found, group) if found is not None else None
     return found
-
-
-def _is_somewhere(script: Script, group: Group) -> bool:
-    return group.name in script.bridges or any(group.name in groups for groups in script.meshes.values())
 
 
 def _without_items(before: Script, script: Script, meant: Callable[[a.Action | e.Check], bool]) -> Script | None:
@@ -106,16 +103,10 @@ def _unless_empty(before: Script, after: Script) -> Script | None:
     return after if after.expect or not before.expect else None
 
 
-# Sizes.
-
-
 def sized(script: Script, sizes: dict[str, int]) -> Script:
     """The script with other numbers of hosts in some groups. All groups must then have a fixed number."""
     hosts = tuple(replace(group, count=sizes.get(group.name, group.count)) for group in script.hosts)
     return replace(script, hosts=hosts, nodes=sum(int(group.count) for group in hosts))
-
-
-# Faults.
 
 
 def undoes_as_much(before: Script, after: Script) -> bool:
@@ -127,35 +118,18 @@ def _lasting_faults(script: Script) -> Counter[tuple[object, ...]]:
     """The faults that neither end by themselves nor are undone: their kinds, their hosts, and the jumps of clocks."""
     actions = [event.action for event in script.timeline]
     return Counter(
-        (type(fault), getattr(fault, "hosts", EVERYONE), getattr(fault, "jump", 0.0))
+        (type(fault), fault.selection, fault.jump if isinstance(fault, a.Clock) else 0.0)
         for index, fault in enumerate(actions)
-        if isinstance(fault, (*a.LASTING, a.Clock, a.Withdraw))
-        and not getattr(fault, "lasts", 0.0)
-        and not a.only_ends(fault)
-        and not any(_undoes(later, fault) and _may_share(later, fault) for later in actions[index + 1 :])
+        if fault.stays
+        and not any(fault.is_ended_by(later) and _may_share(later, fault) for later in actions[index + 1 :])
     )
-
-
-def _undoes(later: a.Action, fault: a.Action) -> bool:
-    match fault, later:
-        case (a.Isolate() | a.Partition(), a.Heal()) | (a.Pause(), a.Resume()) | (a.Withdraw(), a.Advertise()):
-            return True
-        case a.Clock(jump=jump, drift=drift), a.Clock(jump=back, drift=rate):
-            return (drift == a.NO_DRIFT or rate == a.NO_DRIFT) and (jump * back < 0 or jump == a.NO_JUMP)
-    return type(fault) is type(later) and a.only_ends(later)
 
 
 def _may_share(one: a.Action, other: a.Action) -> bool:
     """Whether two actions may affect the same host. They cannot if both name all their groups and hosts, and have none
     in common."""
-    mine, theirs = (_names(action) for action in (one, other))
-    if mine is None or theirs is None:
+    selectors = [*(one.selection or EVERYONE), *(other.selection or EVERYONE)]
+    if not all(isinstance(selector, Named) for selector in selectors):
         return True
+    mine, theirs = (references(action, "group or host") for action in (one, other))
     return any(name in (host, group_of(host)) or host == group_of(name) for name in mine for host in theirs)
-
-
-def _names(action: a.Action) -> list[str] | None:
-    """The names of an action's groups and hosts. None if the action uses any other selector."""
-    selection: Selection = getattr(action, "hosts", EVERYONE)
-    names = [one.name for one in selection if isinstance(one, Named)]
-    return names if len(names) == len(selection) else None

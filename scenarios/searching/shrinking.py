@@ -10,25 +10,26 @@ from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from scenarios.playing.run_record import Run
 from scenarios.script.files import again
 from scenarios.script.model import SMALLEST, Script
 from scenarios.script.reading import parse
 from scenarios.script.writing import write
 from scenarios.searching import reductions as r
-from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Case, Outcome
+from scenarios.searching.attempt import IMPOSSIBLE_EVENT, Outcome
 from smeg.errors import LocalError
 
 OTHER_SEEDS = 8
 """other seeds with which a smaller number of hosts is tried. With another number of hosts, the random choices are
 different."""
-Play = Callable[[Case, Collection[str]], Outcome]
-"""Plays a case to its end, or until one of these checks has failed."""
+Attempt = Callable[[Run, Collection[str]], Outcome]
+"""Plays a run to its end, or until one of these checks has failed."""
 Progress = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
 class Shrunk:
-    case: Case
+    run: Run
     outcome: Outcome
     """The outcome of the smallest run. It has the failure that was the first one in the original run."""
     runs: int
@@ -39,7 +40,7 @@ class Shrunk:
 
 class Shrinker:
     def __init__(
-        self, case: Case, outcome: Outcome, play: Play, tries: int, progress: Progress = lambda words: None
+        self, run: Run, outcome: Outcome, play: Attempt, tries: int, progress: Progress = lambda words: None
     ) -> None:
         self._play = play
         self._tries = tries
@@ -50,7 +51,7 @@ class Shrinker:
         of it, or may be independent."""
         self._before = frozenset(outcome.failures)
         # With fixed numbers of hosts instead of shares, the names and the random choices stay the same.
-        self._best = replace(case, script=r.sized(case.script, case.script.counts(case.nodes)))
+        self._best = replace(run, script=r.sized(run.script, run.script.counts(run.nodes)))
         self._outcome = outcome
         self._tried: set[tuple[str, int]] = set()
 
@@ -77,8 +78,6 @@ class Shrinker:
             smaller = self._best != before
         self._smaller_seed()
 
-    # Trying.
-
     def _fails(self, script: Script, seed: int) -> bool:
         """Whether this script fails like the original one. If it does, it becomes the best one so far."""
         try:
@@ -89,19 +88,19 @@ class Shrinker:
             read = parse(text, f"{script.name}.yaml")
             if not r.undoes_as_much(self._best.script, read):
                 return False
-            case = replace(self._best, script=read, nodes=read.nodes, seed=seed)
-            read.counts(case.nodes)
+            run = replace(self._best, script=read, nodes=read.nodes, seed=seed)
+            read.counts(run.nodes)
             self._runs += 1
-            outcome = self._play(case, self._kinds)
+            outcome = self._play(run, self._kinds)
         except LocalError:
             # A script that cannot be read or played is not a smaller version.
             return False
         new = outcome.failures.keys() - self._before
         if not self._kinds & outcome.failures.keys() or any(kind.endswith(IMPOSSIBLE_EVENT) for kind in new):
             return False
-        self._best, self._outcome = case, outcome
+        self._best, self._outcome = run, outcome
         self._progress(
-            f"{self._runs} runs: {case.nodes} hosts, {len(read.timeline)} events, seed {seed}: "
+            f"{self._runs} runs: {run.nodes} hosts, {len(read.timeline)} events, seed {seed}: "
             f"{next(iter(outcome.failures))}"
         )
         return True
@@ -111,8 +110,6 @@ class Shrinker:
             return False
         seeds = dict.fromkeys([self._best.seed, *range(1, others + 1)])
         return any(self._fails(script, seed) for seed in seeds)
-
-    # Reductions.
 
     def _fewer_events(self) -> None:
         """The algorithm ddmin: remove parts of the timeline, which become smaller and smaller."""
@@ -162,16 +159,16 @@ def _parts(count: int, parts: int) -> Iterator[range]:
         yield range(edges[number], edges[number + 1])
 
 
-def header_comment(shrunk: Shrunk, first: Case, path: Path) -> list[str]:
+def header_comment(shrunk: Shrunk, first: Run, path: Path) -> list[str]:
     """The comment for the file of a shrunk script, as lines: how it was shrunk, how it fails, and how to repeat
     this."""
-    case = shrunk.case
+    run = shrunk.run
     before = f"{first.nodes} hosts, {len(first.script.timeline)} events, seed {first.seed}"
     ended = " (interrupted)" if shrunk.interrupted else " (the limit)" if shrunk.exhausted else ""
     lines = [
         f"Shrunk from {before}, in {shrunk.runs} runs{ended}.",
         "It fails:",
         *(f"  {words}"[:110] for words in shrunk.outcome.failures.values()),
-        f"Again: {again(path, case.nodes, case.seed, patience=case.patience)}",
+        f"Again: {again(path, run.nodes, run.seed, patience=run.patience)}",
     ]
     return [line.replace("\n", " ") for line in lines]

@@ -19,9 +19,11 @@ from typing import Any
 
 import orjson
 
-from scenarios.playing.run_record import write_file
+from scenarios.playing.run_record import Run, write_file
+from scenarios.script.actions import VERBS
+from scenarios.script.verb import Category
 from scenarios.script.writing import write
-from scenarios.searching.attempt import Case, Outcome, attempt
+from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.drawing import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from smeg import __version__
@@ -31,8 +33,6 @@ FORM = 1
 ACCOUNT = "soak.json"
 MOST_KEPT = 100
 """failures that are kept. Later ones are only counted."""
-UNDOING = frozenset({"start", "resume", "heal", "advertise", "invite"})
-"""Verbs that are not faults."""
 AHEAD = 2
 """scripts that wait for each process."""
 PROGRESS = 20.0
@@ -41,8 +41,6 @@ PROGRESS = 20.0
 
 @dataclass(slots=True)
 class SoakState:
-    """The results of a soak so far."""
-
     first: int
     following: int
     """The next seed."""
@@ -62,7 +60,9 @@ class SoakState:
 
     @property
     def faults(self) -> int:
-        return sum(count for verb, count in self.acts.items() if verb not in UNDOING)
+        return sum(
+            count for verb, count in self.acts.items() if verb in VERBS and VERBS[verb].category is Category.FAULT
+        )
 
     def add(self, seed: int, outcome: Outcome) -> None:
         self.following = seed + 1
@@ -88,33 +88,33 @@ class SoakLimits:
 
 def play_drawn(seed: int) -> Outcome:
     script = draw(seed)
-    return attempt(Case(script, script.nodes, seed))
+    return attempt(Run(script, script.nodes, seed, "simulated"))
 
 
 def shrink_drawn(seed: int, tries: int) -> str:
     """The smallest version of a seed's script that still fails, as YAML text."""
     script = draw(seed)
-    first = Case(script, script.nodes, seed)
+    first = Run(script, script.nodes, seed, "simulated")
     shrunk = Shrinker(first, attempt(first), attempt, tries).shrink()
-    return write(shrunk.case.script, header_comment(shrunk, first, Path(f"drawn-{seed}-shrunk.yaml")))
+    return write(shrunk.run.script, header_comment(shrunk, first, Path(f"drawn-{seed}-shrunk.yaml")))
 
 
-def soak(account: SoakState, bounds: SoakLimits, keep: Path | None, progress: Callable[[str], None]) -> None:
+def soak(account: SoakState, limits: SoakLimits, keep: Path | None, progress: Callable[[str], None]) -> None:
     """Play scripts until a limit is reached. `account` is complete at every moment. It is also saved in the folder
     `keep` if there is one.
 
     Raises `LocalError` if the folder cannot be written.
     """
-    end = time.monotonic() + bounds.minutes * 60
+    end = time.monotonic() + limits.minutes * 60
     reported_at = time.monotonic()
-    with ProcessPoolExecutor(bounds.jobs, multiprocessing.get_context("spawn"), _end_with_parent) as pool:
+    with ProcessPoolExecutor(limits.jobs, multiprocessing.get_context("spawn"), _end_with_parent) as pool:
         try:
-            for seed, outcome in _outcomes(pool, account, bounds, end):
+            for seed, outcome in _outcomes(pool, account, limits, end):
                 account.add(seed, outcome)
                 if outcome.failures:
                     progress(f"drawn-{seed} fails: {next(iter(outcome.failures.values()))}")
                     if keep is not None and str(seed) in account.failed:
-                        _keep(keep, seed, outcome, pool.submit(shrink_drawn, seed, bounds.tries).result())
+                        _keep(keep, seed, outcome, pool.submit(shrink_drawn, seed, limits.tries).result())
                 if keep is not None:
                     save(account, keep)
                 if time.monotonic() > reported_at + PROGRESS:
@@ -138,13 +138,13 @@ def _end_with_parent() -> None:
     Thread(target=wait, daemon=True).start()
 
 
-def _outcomes(pool: Executor, account: SoakState, bounds: SoakLimits, end: float) -> Iterator[tuple[int, Outcome]]:
+def _outcomes(pool: Executor, account: SoakState, limits: SoakLimits, end: float) -> Iterator[tuple[int, Outcome]]:
     """The outcomes in the order of their seeds."""
     waiting: deque[tuple[int, Future[Outcome]]] = deque()
     seed = account.following
     while True:
-        enough = bool(bounds.hours) and account.hours >= bounds.hours
-        while len(waiting) < bounds.jobs * AHEAD and time.monotonic() < end and not enough:
+        enough = bool(limits.hours) and account.hours >= limits.hours
+        while len(waiting) < limits.jobs * AHEAD and time.monotonic() < end and not enough:
             waiting.append((seed, pool.submit(play_drawn, seed)))
             seed += 1
         if not waiting or enough:
@@ -157,9 +157,6 @@ def _keep(folder: Path, seed: int, outcome: Outcome, shrunk: str) -> None:
     text = write(draw(seed), [f"It fails with --seed {seed}:", *(f"  {words}" for words in outcome.failures.values())])
     write_file(folder / f"drawn-{seed}.yaml", text.encode())
     write_file(folder / f"drawn-{seed}-shrunk.yaml", shrunk.encode())
-
-
-# The account on disk.
 
 
 def save(account: SoakState, folder: Path) -> None:

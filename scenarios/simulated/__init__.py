@@ -1,5 +1,7 @@
-"""The simulated world: real actors in virtual time, on simulated hosts and a simulated network.
+"""The simulated world: real actors in virtual time. `docs/simulator.md` says what the other files replace.
 
-Start with `simulation.py` (the hosts) and `network.py` (the network between them). `stage.py` lets scripts play here.
-See `docs/simulator.md`.
+simulation      hosts with daemons; `population` makes a large mesh of them without joins
+network         the network between the hosts, and its faults
+stage           plays a script here, on hosts of `simulated_host`
+actions         causes the faults of a script
 """

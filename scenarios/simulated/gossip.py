@@ -151,8 +151,6 @@ class SimulatedGossip(Actor):
                 return self._dialled(message)
         return []
 
-    # WireGuard's packets.
-
     def _open_tcp_tunnels(self, message: m.PathsChanged) -> None:
         mesh, own = message.mesh, self._station.name
         before = self._by_tcp.get(mesh, {})
@@ -178,8 +176,6 @@ class SimulatedGossip(Actor):
             return []
         self._reported[mesh] = tunnels
         return [tunnels]
-
-    # Sending and receiving.
 
     def _send(self, mesh: str, channel: m.Channel, to: NodeKey, payload: bytes) -> None:
         lines = self._targets.setdefault(mesh, {})
@@ -214,8 +210,6 @@ class SimulatedGossip(Actor):
         else:
             received = m.Received(mesh, channel, sender, curve, payload)
         self.emit((received,))
-
-    # Watched connections.
 
     def connection_measured(self, curve: bytes, line: RoundTrip) -> None:
         """Called by the network, like `arrive`."""

@@ -157,8 +157,6 @@ class Network:
     def messages(self) -> int:
         return sum(station.messages for station in self._named.values())
 
-    # Stations.
-
     def station(self, curve: bytes, name: str, address: str) -> Station:
         """The station of the host that has this key. It is made at the first call."""
         found = self._stations.get(curve)
@@ -248,8 +246,6 @@ class Network:
     def key_of(self, name: str) -> bytes:
         return self._named[name].curve
 
-    # Faults.
-
     def partition(self, *groups: Iterable[bytes]) -> None:
         """Separate groups of CURVE keys, so that they cannot reach each other. All hosts that are in no group are one
         more group."""
@@ -283,8 +279,6 @@ class Network:
         if source.side != target.side:
             return True
         return bool(self.blocked) and (source.name, target.name) in self.blocked
-
-    # Messages.
 
     def connects(self, name: str, other: str) -> bool:
         """Whether packets between two hosts pass in both directions, even if nothing listens there."""

@@ -21,8 +21,6 @@ Find = Callable[[str, WgPeer], str | None]
 
 
 class End(StrEnum):
-    """The final outcome of a packet."""
-
     ARRIVED = "arrived"
     NO_ROUTE = "no route"
     NO_TUNNEL = "no tunnel"
@@ -62,8 +60,6 @@ class PrefixTable:
 
 @dataclass(slots=True)
 class Interface:
-    """One interface of a host."""
-
     state: DeviceState
     allowed: PrefixTable
     """Prefix → the WireGuard key of the peer."""

@@ -133,8 +133,6 @@ class SimulatedHost(Host):
         self.interfaces.append(interface)
         return interface
 
-    # Starting and ending.
-
     def begin(self) -> None:
         """Start the daemon, unless it is up. If it is just ending, it is started after that."""
         if self.console is not None and not self._ending:
@@ -228,8 +226,6 @@ class SimulatedHost(Host):
     def deepest_queue(self) -> int:
         """The most messages that ever waited for one actor of this host."""
         return max(self._deepest, self.runtime.deepest_inbox)
-
-    # Requests.
 
     def request(self, answered: Callable[[m.Reply], None], command: str, **arguments: Any) -> None:
         """Send a request to the daemon, without waiting for the answer. Raises `LocalError` if the daemon is not up."""

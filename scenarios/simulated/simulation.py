@@ -108,8 +108,6 @@ class Host:
         self.backend.open(spec)
         return self.backend
 
-    # Faults.
-
     def crash(self) -> None:
         """The host loses its power. Others are not notified, and the disk stays."""
         self.world.network.power_off(self.station)
@@ -129,8 +127,6 @@ class Host:
     def shut_down(self) -> None:
         """End the daemon like SIGINT."""
         self._node.tell(m.Shutdown())
-
-    # Requests.
 
     def ask(self, command: str, within: float = 30.0, **arguments: Any) -> Mapping[str, Any]:
         """Send a command, and run the world until it is answered. Raises `LocalError` if the daemon answers with an

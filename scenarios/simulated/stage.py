@@ -11,12 +11,13 @@ from math import ceil, inf
 from typing import Any
 
 from actors.address import ActorKind
-from scenarios.playing.mesh_commands import COMMAND_VERBS, MeshCommands, OnResult
+from scenarios.playing.mesh_commands import MeshCommands, OnResult
 from scenarios.playing.stage import DaemonView, Limit, Observer, PacketPath, PlannedAct
 from scenarios.playing.traffic import Traffic
 from scenarios.script import actions as a
 from scenarios.script import expectations as e
 from scenarios.script.model import SETTINGS, Begins, Group, Script
+from scenarios.script.verb import Command
 from scenarios.simulated.actions import SimulatedActions
 from scenarios.simulated.gossip import UNKNOWN_FIELDS
 from scenarios.simulated.internet import Internet, make_sites
@@ -49,6 +50,7 @@ class SimulatedStage:
         self._script = script
         self._groups = dict(script.names(nodes))
         self._nodes = nodes
+        self._warm_up = WARM_UP * min(2, len(script.meshes))
         self.limits = list(limits(script))
         with_nats = script.uses(a.Block, e.ByPath) or any(group.has_special_network for group in script.hosts)
         with_interfaces = with_nats or script.uses(*NEEDS_INTERFACES)
@@ -70,11 +72,9 @@ class SimulatedStage:
             self._tracer.exchange, lambda wait, then: runtime.at(runtime.time + wait, then), lambda: self.now
         )
         self._actions = SimulatedActions(self.hosts, network, self._tracer)
-        self._commands = MeshCommands(script, nodes, self, dict.fromkeys(self._groups, "peer"))
         self.ids: dict[str, str] = {}
         """The ids of the meshes, by name."""
         self._mesh_names: dict[str, str] = {}
-        self._observer: Observer
         self._idle_at = inf
         self._trace = blake2b(digest_size=16)
         self._marks: list[str] = []
@@ -95,10 +95,9 @@ class SimulatedStage:
     def now(self) -> float:
         return self.world.runtime.time - self._idle_at
 
-    # Running.
-
     def set_up(self, observer: Observer) -> None:
         self._observer = observer
+        self._commands = MeshCommands(self._script, self._nodes, self.request, observer)
         for mesh in self._script.meshes:
             self._make_mesh(mesh)
         default = any(DEFAULT in group.advertises for group in self._script.hosts)
@@ -122,10 +121,6 @@ class SimulatedStage:
                 raise LocalError("never-at-rest", what, "see whether its meshes and settings can work")
             self.run(1.0)
         self._idle_at = self.world.runtime.time
-
-    @property
-    def _warm_up(self) -> float:
-        return WARM_UP * min(2, len(self._script.meshes))
 
     def _make_mesh(self, mesh: str) -> None:
         groups: dict[Host, Group] = {
@@ -166,12 +161,15 @@ class SimulatedStage:
         self._add_to_trace(type(act.action).__name__, str(act.undo), *act.hosts)
         for name in act.hosts if isinstance(act.action, a.Leave | a.Evict) else ():
             self.hosts[name].has_documents = False
-        (self._commands if isinstance(act.action, COMMAND_VERBS) else self._actions).do(act)
+        if isinstance(act.action, Command):
+            self._commands.do(act.action, act.hosts)
+        else:
+            self._actions.do(act)
 
     def request(self, host: str, command: str, on_result: OnResult | None = None, **arguments: Any) -> None:
         def answered(reply: m.Reply) -> None:
             if reply.problem is not None:
-                self.noticed(host, reply.problem.code)
+                self._observer.noticed(host, reply.problem.code)
             if on_result is not None:
                 on_result(reply.result)
 
@@ -179,13 +177,8 @@ class SimulatedStage:
             arguments["mesh"] = self.ids[arguments["mesh"]]
         self.hosts[host].request(answered, command, **arguments)
 
-    def noticed(self, host: str, what: str) -> None:
-        self._observer.noticed(host, what)
-
     def close(self) -> None:
         pass
-
-    # Messages and reports of the hosts.
 
     def _sent(self, source: str, target: str, payload: bytes) -> None:
         self._trace.update(f"{self.world.runtime.time:.9f} {source} {target} {len(payload)} ".encode() + payload)
@@ -202,11 +195,11 @@ class SimulatedStage:
             case m.DeviceApplied():
                 self._device_applied(host.name, message.mesh, message.plan)
             case m.MeshStopped(_, Problem(code)) | m.Alarm(_, Problem(code)) | m.DeviceFailed(_, Problem(code)):
-                self.noticed(host.name, code)
+                self._observer.noticed(host.name, code)
             case m.Supervised():
                 for actor in message.actors:
                     if actor.state != "running":
-                        self.noticed(host.name, f"{actor.name.split('@')[0]} {actor.state}")
+                        self._observer.noticed(host.name, f"{actor.name.split('@')[0]} {actor.state}")
 
     def _liveness_changed(self, host: str, before: MeshReports, now: m.LivenessChanged) -> None:
         changes = now.offline - before.silent, before.silent - now.offline, now.pruned - before.pruned
@@ -226,8 +219,6 @@ class SimulatedStage:
             for to in (prefix[0], prefix[-1]):
                 if circle := packets.circle(host, to):
                     self._observer.report_loop(circle)
-
-    # Observations.
 
     def _reports(self, host: str, mesh: str) -> MeshReports:
         return self.hosts[host].mesh_views.get(self.ids[mesh]) or MeshReports()

@@ -55,8 +55,6 @@ class WireGuard:
         self.devices: dict[str, dict[int, HandshakingInterface]] = {name: {} for name in internet.sites}
         """By host and port."""
         self.numbers = count(1)
-        self.decrypting_relays: frozenset[str] = frozenset()
-        """Hosts that relay only what they decrypt."""
         self.relays: tuple[str, ...] = ()
         """The hosts that relayed the last packet that arrived."""
 
@@ -134,8 +132,6 @@ class HandshakingInterface(SimulatedInterface):
             tunnel.keepalive_number += 1
             self._keep_alive((peer.public_key, tunnel, tunnel.keepalive_number))
 
-    # Packets.
-
     def send(self, key: bytes, size: int) -> str | None:
         """Send one packet to a peer. Returns the host that gets it."""
         tunnel, now = self.tunnels[key], self._runtime.time
@@ -172,7 +168,7 @@ class HandshakingInterface(SimulatedInterface):
                 self._wireguard.relays = tuple(each.host for each in via[1:])
                 return (other, other.tunnels[self.key], arrived[2]) if self.key in other.tunnels else None
             # A relay passes on packets between its peers.
-            relays = {key, self.key} <= other.tunnels.keys() and other.host not in self._wireguard.decrypting_relays
+            relays = {key, self.key} <= other.tunnels.keys()
             at, to = other, other.tunnels[key].endpoint if relays else None
         return None
 
@@ -215,11 +211,7 @@ class HandshakingInterface(SimulatedInterface):
 
     def _keep_alive(self, keepalive: tuple[bytes, Tunnel, int]) -> None:
         key, tunnel, keepalive_number = keepalive
-        if (
-            self.up
-            and self.tunnels.get(key) is tunnel
-            and tunnel.keepalive
-            and tunnel.keepalive_number == keepalive_number
-        ):
+        is_current = self.tunnels.get(key) is tunnel and tunnel.keepalive_number == keepalive_number
+        if self.up and is_current and tunnel.keepalive:
             self.send(key, EMPTY)
             self._runtime.call(self._runtime.time + tunnel.keepalive, self._keep_alive, keepalive)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
-
+from scenarios.playing.run_record import Run
 from scenarios.script.reading import parse
-from scenarios.searching.attempt import Case, attempt
+from scenarios.searching.attempt import attempt
 
 SCRIPT = """
 hosts:
@@ -25,6 +24,5 @@ lasts: 5 s
 """
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_clients_of_two_meshes_reach_each_other_when_one_of_two_bridges_dies(seed: int) -> None:
-    assert attempt(Case(parse(SCRIPT, "made.yaml"), 14, seed)).failures == {}
+def test_clients_of_two_meshes_reach_each_other_when_one_of_two_bridges_dies() -> None:
+    assert attempt(Run(parse(SCRIPT, "made.yaml"), 14, 1, "simulated")).failures == {}

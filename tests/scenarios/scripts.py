@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from pathlib import Path
 
 from scenarios.script.model import Script
 from scenarios.searching.drawing import draw
@@ -31,6 +32,30 @@ expect:
       after: death
   at-end: [converged, {converged: {mesh: demo}}]
 """
+
+
+ALL_KINDS_OF_HOSTS = """\
+hosts:
+  peers: {count: 8}
+  clients: {count: 3, role: client, nat: yes}
+  guests: {count: 2, begins: outside}
+  exits: {count: 2, advertises: "::/0"}
+  others: {count: 4}
+  edge: {count: 2}
+meshes:
+  home: [peers, clients, exits]
+  office: [others]
+bridges:
+  edge: [home, office]
+"""
+
+
+@cache
+def documented_examples() -> dict[str, str]:
+    """The last cell of each row in the tables of `docs/scenarios.md`, by the words in its first cell."""
+    page = (Path(__file__).parents[2] / "docs/scenarios.md").read_text()
+    rows = [line.strip("| ").split(" | ") for line in page.splitlines() if line.startswith("| `")]
+    return {word.strip("`"): row[-1].strip("`") for row in rows for word in row[0].split(", ")}
 
 
 @cache

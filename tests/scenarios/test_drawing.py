@@ -54,7 +54,7 @@ def test_in_the_end_everything_is_mended_and_something_is_expected_of_it() -> No
         assert last.name == MENDED
         end = float(last.at or 0.0)
         for event in script.timeline:
-            assert float(event.at or 0.0) + float(getattr(event.action, "lasts", 0.0)) <= end
+            assert float(event.at or 0.0) + event.action.duration <= end
         assert any(one.after == MENDED for one in script.expect)
         names = [event.name for event in script.timeline]
         assert len(set(names)) == len(names)

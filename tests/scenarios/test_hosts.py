@@ -139,8 +139,8 @@ def test_a_command_past_its_time_is_killed(world: World) -> None:
 
 def test_a_program_can_be_followed_and_ended(world: World) -> None:
     host = world.host("one")
-    program = host.start(["sh", "-c", "echo said; exec sleep 1000"])
-    until(lambda: program.log.read_text() == "said\n")
+    program = host.start(["sh", "-c", "echo printed; exec sleep 1000"])
+    until(lambda: program.log.read_text() == "printed\n")
     assert Path(f"/proc/{program.pid}/comm").read_text() in {"sh\n", "sleep\n"}
     until(lambda: pids(host, "sleep") == [program.inside_pid])
     program.kill9()
@@ -219,12 +219,12 @@ def test_closing_leaves_nothing() -> None:
 
 
 def test_a_creator_killed_by_9_leaves_nothing(world: World) -> None:
-    creator, said = start_creator([sys.executable])
+    creator, printed = start_creator([sys.executable])
     with creator:
         helpers = children_of(creator.pid)
-        assert len(processes_in(str(said["space"]))) >= 5
+        assert len(processes_in(str(printed["space"]))) >= 5
         creator.kill()
-    until(lambda: processes_in(str(said["space"])) == [])
+    until(lambda: processes_in(str(printed["space"])) == [])
     until(lambda: all(map(ended, helpers)))
 
 
@@ -241,12 +241,12 @@ def test_a_user_who_is_not_root_has_hosts_too(world: World) -> None:
         pytest.skip(f"no Python here that user {NOBODY} may run on {SOURCES}")
     if checked.stdout:
         pytest.skip(checked.stdout)
-    creator, said = start_creator(argv)
+    creator, printed = start_creator(argv)
     with creator:
-        assert said["errors"] == ["", ""]
+        assert printed["errors"] == ["", ""]
         creator.communicate("")
     assert creator.returncode == 0
-    until(lambda: processes_in(str(said["space"])) == [])
+    until(lambda: processes_in(str(printed["space"])) == [])
 
 
 def test_where_namespaces_are_refused_it_says_so() -> None:
@@ -268,5 +268,5 @@ def start_creator(python: list[str]) -> tuple[subprocess.Popen[str], dict[str, o
         env=os.environ | {"PYTHONDONTWRITEBYTECODE": "1"},
     )
     assert creator.stdout is not None
-    said: dict[str, object] = json.loads(creator.stdout.readline() or "null")
-    return creator, said
+    printed: dict[str, object] = json.loads(creator.stdout.readline() or "null")
+    return creator, printed

@@ -50,9 +50,9 @@ class Street:
     def punch(self, one: str, other: str) -> bool:
         """Both hosts send a packet to the endpoint at which a server sees the other. Returns whether each of them then
         gets one."""
-        places = self.seen(one), self.seen(other)
-        self.send(one, places[1])
-        return self.send(other, places[0]) is not None and self.send(one, places[1]) is not None
+        endpoints = self.seen(one), self.seen(other)
+        self.send(one, endpoints[1])
+        return self.send(other, endpoints[0]) is not None and self.send(one, endpoints[1]) is not None
 
 
 def test_nats_let_in_answers_and_nothing_else_and_forget_them() -> None:

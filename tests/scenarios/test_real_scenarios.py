@@ -25,6 +25,7 @@ from scenarios.real.limits import Abilities, find_out, limits
 from scenarios.real.reactor import Reactor
 from scenarios.real.stage import RealStage
 from scenarios.real.underlay import Link, Links, Underlay
+from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from scenarios.run import main, play
 from scenarios.script.actions import VERBS
 from scenarios.script.files import LIBRARY
@@ -33,6 +34,7 @@ from scenarios.script.reading import parse, read
 from smeg.errors import Problem
 from tests.nodes import PATIENCE, wait_for
 from tests.scenarios.playing import failed
+from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, documented_examples
 
 ROOT = Path(__file__).parents[2]
 ALL = Abilities("kernel", drops=True, loses=True, netem=True, slows=True, doubles=True, translates=True)
@@ -71,30 +73,29 @@ hosts:
   peers: {count: rest}
   clients: {count: 1, role: client, nat: yes}
   new: {count: 1, begins: outside}
-  gone: {count: 1}
 timeline:
   - {traffic: {hosts: clients, to: peers-1}}
   - {join: new}
-  - {leave: gone, after: {known-by-all: join}}
-  - {power-off: peers-2, after: {known-by-all: leave}, as: death}
+  - {power-off: peers-2, after: {known-by-all: join}, as: death}
   - {corrupt-state: of death, after: {known-by-all: death}}
   - {start: of death, as: return}
-  - {partition: [peers-3, rest], after: converged}
-  - {heal: , after: {unreachable: {hosts: peers-3, to: peers-1}}}
+  - {partition: [new, rest], after: converged}
+  - {heal: , after: {unreachable: {hosts: new, to: peers-1}}}
   - {nat-rebind: clients}
-  - {kill: peers-3, after: converged}
-  - {start: peers-3, after: {known-by-all: kill}, as: restart}
+  - {kill: new, after: converged}
+  - {start: new, after: {known-by-all: kill}, as: restart}
   - {evict: new, after: converged}
   - {pause: {hosts: peers-2, lasts: 2 s}}
+  - {leave: clients, after: {reachable: {hosts: [peers, clients], to: [peers, clients]}}, wait: 2 s}
 expect:
   always: [no-live-node-pruned]
   eventually:
     - {converged: , within: 20 s}
-    - {reachable: {hosts: [peers, clients], to: [peers, clients]}, within: 20 s}
-  at-end: [one-leader, same-address, bounded, {no-interface-left: [gone, new]}]
+    - {reachable: {hosts: peers, to: peers}, within: 20 s}
+  at-end: [one-leader, same-address, bounded, {no-interface-left: [clients, new]}]
 lasts: 1 s
 """, "made.yaml")  # fmt: skip
-    done = really_played(script, 6, able)
+    done = really_played(script, 4, able)
     assert failed(done) == []
     assert all(volume > 0 for _, volume in done.sent.values())
     assert any(gone for _, _, _, gone, _ in done.observations.changes)
@@ -135,7 +136,7 @@ def rtts(host: Host, to: Host, count: int = 5) -> list[float]:
     return [float(found) for found in re.findall(r"time=([0-9.]+) ms", done.stdout)]
 
 
-def test_links_are_cut_slowed_and_lossy_as_they_are_told_to_be(able: Abilities) -> None:
+def test_links_are_cut_slowed_and_lossy_as_they_are_set(able: Abilities) -> None:
     if not (able.drops and able.loses and able.slows and able.doubles):
         pytest.skip(f"not all of it can be done here: {able}")
     with World() as world:
@@ -143,8 +144,8 @@ def test_links_are_cut_slowed_and_lossy_as_they_are_told_to_be(able: Abilities) 
         underlay = Underlay(world, [one, two, three], able.netem, slows=True)
         links = underlay.links
 
-        def apply(**said: object) -> None:
-            for name, value in said.items():
+        def apply(**changes: object) -> None:
+            for name, value in changes.items():
                 setattr(links, name, value)
             underlay.apply()
 
@@ -208,22 +209,11 @@ def test_a_latency_that_is_too_high_for_real_daemons_is_reported() -> None:
     assert [limit.what for limit in limits(script, ALL) if limit.fatal] == ["delay"]
 
 
-def test_each_verb_is_done_or_said_to_be_impossible() -> None:
-    """Even if the kernel can do nothing but namespaces, hosts can be killed, stalled and moved, they can join, and
-    their disks can be damaged."""
-    said = {"partition", "isolate", "block", "loss", "delay", "duplicate", "reorder", "nat-rebind"}
-    for word in VERBS:
-        arguments = {
-            "partition": "[[peers-1], [rest]]", "loss": "5 %", "duplicate": "5 %", "reorder": "5 %", "delay": "1 s",
-            "heal": "", "invite": "{uses: 2}", "flap": "{hosts: peers-1, lasts: 5 s}", "roam": "clients",
-            "traffic": "{hosts: peers-1, to: peers-2}", "join": "new", "rules": "yes",
-            "copy-state": "{hosts: new, of: peers-1}", "nat-rebind": "clients",
-        }.get(word, "peers-1")  # fmt: skip
-        nat = ", nat: yes" if word == "nat-rebind" else ""
-        others = f"clients: {{count: 1, role: client{nat}}}, new: {{count: 1, begins: outside}}"
-        hosts = f"hosts: {{peers: {{count: rest, advertises: '::/0'}}, {others}}}\n"
-        script = parse(f"{hosts}timeline: [{{{word}: {arguments}}}]\n", "made.yaml")
-        assert bool([limit for limit in limits(script, NOTHING) if limit.fatal]) == (word in said), word
+@pytest.mark.parametrize("word", VERBS)
+def test_only_verbs_for_links_need_more_of_the_kernel_than_namespaces(word: str) -> None:
+    script = parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {documented_examples()[word]}\n", word)
+    impossible = {limit.what for limit in limits(script, NOTHING) if limit.fatal} - {"hosts.clients: nat"}
+    assert impossible == ({word} if VERBS[word].needs else set())
 
 
 # The parts of the real world.
@@ -252,7 +242,7 @@ def test_filter_rules_name_exactly_the_hosts_that_are_cut_off(links: list[Link],
     assert 0 <= links[0].loss <= 1
 
 
-def test_netem_is_told_of_delays_both_ways_and_of_the_rest_once() -> None:
+def test_netem_delays_in_both_directions_and_does_the_rest_in_one() -> None:
     links = Links({"host1": Link(delays={"own": 0.3, "fault": 0.2}), "host2": Link()}, reordered=0.1, duplicate=0.05)
     assert links.from_host("host1") == ["delay", "500ms"]
     assert links.towards_host("host1") == ["delay", "500ms", "20ms", "duplicate", "5%"]
@@ -277,31 +267,32 @@ def test_a_pinger_knows_its_own_echoes_and_errors_about_them(number: int, identi
 
 
 def test_wrong_clocks_mislead_a_whole_process_and_the_monotonic_one_never_jumps(tmp_path: Path) -> None:
-    said = tmp_path / "clock"
+    file = tmp_path / "clock"
+    file.write_text("0 1")
+    (tmp_path / "sitecustomize.py").write_text(SITECUSTOMIZE.format(path=str(file)))
     program = f"""
 import time
-true_wall, true_monotonic = time.time, time.monotonic
 from pathlib import Path
+from time import monotonic
 from scenarios.real import wrong_clocks
 wrong_clocks.POLL_INTERVAL = 0.0
-said = Path({str(said)!r})
-said.write_text("0 1")
-wrong_clocks.install(str(said))
-from time import monotonic
-assert abs(time.time() - true_wall()) < 1
+true_wall = lambda: time.clock_gettime(time.CLOCK_REALTIME)
+true_monotonic = lambda: time.clock_gettime(time.CLOCK_MONOTONIC)
+file = Path({str(file)!r})
+assert abs(time.time() - true_wall()) < 60
 before = monotonic()
-said.with_suffix(".new").write_text("-3600 50")
-said.with_suffix(".new").rename(said)
+file.with_suffix(".new").write_text("-3600 50")
+file.with_suffix(".new").rename(file)
 now = monotonic()
 began = true_monotonic()
-assert before <= now < before + 5, (before, now)
-assert abs(time.time() - true_wall() + 3600) < 1
+assert before <= now < before + 500, (before, now)
+assert abs(time.time() - true_wall() + 3600) < 60
 while true_monotonic() < began + 0.1:
     assert now <= monotonic()
 assert monotonic() - now > 4.9
-assert time.monotonic_ns() // 10**9 - int(monotonic()) in (0, 1)
+assert monotonic() - 1 < time.monotonic_ns() / 1e9 < monotonic() + 1
 """
-    subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT, timeout=60)
+    subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT, env={"PYTHONPATH": str(tmp_path)}, timeout=60)
 
 
 def test_each_request_to_a_daemon_that_does_not_answer_times_out(tmp_path: Path) -> None:

@@ -132,12 +132,27 @@ lasts: 20 s
 
 def test_the_end_of_a_fault_is_drawn_as_a_moment_and_not_as_a_fault() -> None:
     run = run_data(CALM, nodes=4)
-    assert [(event.name, event.at, event.until, event.ends) for event in run.events] == [
+    assert [(event.name, event.at, event.until, event.action.only_ends) for event in run.events] == [
         ("rain", 1.0, 9.0, False), ("sun", 9.0, 9.0, True), ("ease", 12.0, 12.0, True), ("once", 14.0, 14.0, True),
     ]  # fmt: skip
     drawn = report.page(run, "calm.json")
     assert "sun: loss ends for everyone" in drawn
     assert "once: duplicate ends<" in drawn
+
+
+def test_a_fault_is_drawn_until_it_ends_for_one_of_its_hosts() -> None:
+    text = """
+hosts: {peers: {count: 3}}
+timeline:
+  - {at: 1 s, block: {hosts: peers-1, to: peers-2}}
+  - {at: 2 s, pause: peers-2}
+  - {at: 3 s, kill: peers-3}
+  - {at: 4 s, heal: }
+  - {at: 5 s, resume: peers-2}
+lasts: 1 s
+"""
+    block, pause, *_ = run_data(text, 3).events
+    assert (block.until, pause.until) == (4.0, 5.0)
 
 
 def test_of_a_run_of_which_nothing_was_expected_no_success_is_claimed() -> None:

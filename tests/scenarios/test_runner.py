@@ -194,9 +194,9 @@ def test_a_run_that_is_judged_otherwise_is_not_called_the_same(tmp_path: Path) -
     path = file(tmp_path, "made.yaml", HOLDS)
     assert scenario("run", path, "--report", tmp_path, "--quiet").exit_code == HELD
     (record,) = tmp_path.glob("*.json")
-    said = orjson.loads(record.read_bytes())
-    said["verdicts"][0]["held"] = False
-    record.write_bytes(orjson.dumps(said))
+    fields = orjson.loads(record.read_bytes())
+    fields["verdicts"][0]["held"] = False
+    record.write_bytes(orjson.dumps(fields))
     other = scenario("replay", record, "--quiet")
     assert other.exit_code == FAILED
     assert "FAILS it is the same run, byte for byte, but its verdicts differ now" in other.stdout
@@ -252,7 +252,7 @@ def test_a_world_is_closed_though_its_logs_cannot_be_left(
     stage = RealStage(parse("hosts: {peers: {count: rest}}\n", "made.yaml"), 2, 1.0, ALL, taken / "logs")
     ended: list[str] = []
     monkeypatch.setattr(stage, "_world", SimpleNamespace(close=lambda: ended.append("the world")))
-    monkeypatch.setitem(stage.hosts, "peers-1", SimpleNamespace(log=lambda: "what it said"))
+    monkeypatch.setitem(stage.hosts, "peers-1", SimpleNamespace(log=lambda: "its log"))
     stage.close()
     assert ended == ["the world"]
     assert "cannot leave the logs" in caplog.text

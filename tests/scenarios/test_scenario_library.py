@@ -11,10 +11,11 @@ from ipaddress import IPv6Network
 
 import pytest
 
+from scenarios.playing.run_record import Run
 from scenarios.script.actions import VERBS
 from scenarios.script.files import library
 from scenarios.script.reading import read
-from scenarios.searching.attempt import Case, Outcome, attempt
+from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, Shrunk
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg.device.interface_planner import InterfacePlanner
@@ -56,9 +57,9 @@ def shrunk(name: str, nodes: int, check: str) -> Shrunk:
     """The smallest run that fails this check. It is shrunk from the first seed with which the scenario fails it."""
     path = next(path for path in library() if path.stem == name)
     script, _ = read(path)
-    tried = ((case, attempt(case)) for case in (Case(script, nodes, seed) for seed in range(1, 9)))
-    case, outcome = next((case, outcome) for case, outcome in tried if check in outcome.failures)
-    found = Shrinker(case, Outcome({check: outcome.failures[check]}), attempt, tries=60).shrink()
+    tried = ((run, attempt(run)) for run in (Run(script, nodes, seed, "simulated") for seed in range(1, 9)))
+    run, outcome = next((run, outcome) for run, outcome in tried if check in outcome.failures)
+    found = Shrinker(run, Outcome({check: outcome.failures[check]}), attempt, tries=60).shrink()
     assert check in found.outcome.failures
     return found
 
@@ -70,7 +71,7 @@ def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypat
     monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
     monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
-    small = shrunk("one-way-partition", 20, "no-live-node-pruned").case
+    small = shrunk("one-way-partition", 20, "no-live-node-pruned").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 4
 
@@ -79,7 +80,7 @@ def test_one_observer_that_is_believed_though_it_hears_nobody_is_found(monkeypat
 def test_a_prune_rule_without_its_three_epochs_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, a member is pruned if it misses one epoch, even if it has answered those before."""
     monkeypatch.setattr("smeg.liveness.refresh.SILENT_EPOCHS", 1)
-    small = shrunk("leader-dies", SMALL, "no-live-node-pruned").case
+    small = shrunk("leader-dies", SMALL, "no-live-node-pruned").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
 
@@ -88,7 +89,7 @@ def test_a_prune_rule_without_its_three_epochs_is_found(monkeypatch: pytest.Monk
 def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """With this bug, the daemon ignores the kernel's report of a new address."""
     monkeypatch.setattr(SimulatedHost, "_find_address", lambda self: None)
-    small = shrunk("roaming-peer", SMALL, "reachable").case
+    small = shrunk("roaming-peer", SMALL, "reachable").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
 
@@ -97,7 +98,7 @@ def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: py
 def test_a_client_that_does_not_wake_its_tunnels_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client's NAT has forgotten its tunnels, so nothing reaches the client until its next keepalive."""
     monkeypatch.setattr(InterfacePlanner, "is_client", lambda self: False)
-    small = shrunk("nat-rebinding", SMALL, "reachable").case
+    small = shrunk("nat-rebinding", SMALL, "reachable").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
 
@@ -108,17 +109,17 @@ def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatc
     right = Refresh.merge
 
     def wrong(self: Refresh, sender: NodeKey, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
-        said = list(items)
-        news = right(self, sender, tag, said)
+        received = list(items)
+        news = right(self, sender, tag, received)
         if self._list_named(tag) is self.ranks:
-            for item in said:
+            for item in received:
                 epoch, form = _HEAD.unpack_from(item)
                 if epoch in self._answers:
                     self._answers[epoch] = _bits(item[_HEAD.size :], form, self.ranks)
         return news
 
     monkeypatch.setattr(Refresh, "merge", wrong)
-    small = shrunk("leader-dies", SMALL, "no-live-node-pruned").case
+    small = shrunk("leader-dies", SMALL, "no-live-node-pruned").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
 
@@ -144,6 +145,6 @@ def test_a_route_without_its_loop_check_is_found(monkeypatch: pytest.MonkeyPatch
         ]
 
     monkeypatch.setattr(PathVector, "candidates", wrong)
-    small = shrunk("slow-bridges", 16, "no-loop").case
+    small = shrunk("slow-bridges", 16, "no-loop").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 4

@@ -64,8 +64,8 @@ expect:
 lasts: 5 s
 """, nodes=7)  # fmt: skip
     assert done.held
-    told = [(at, gone, back) for at, host, _, gone, back in done.observations.changes if host == "peers-5"]
-    gone = [(at, name) for at, names, _ in told for name in names]
+    reports = [(at, gone, back) for at, host, _, gone, back in done.observations.changes if host == "peers-5"]
+    gone = [(at, name) for at, names, _ in reports for name in names]
     assert [name for _, name in gone] == ["peers-1", "peers-2", "peers-3", "peers-4"]
     ends = [at for at, name in gone][:3]
     assert ends == pytest.approx([1.2, 5.2, 9.2], abs=1.0)
@@ -210,23 +210,23 @@ expect:
       after: all
 """, hosts=hosts)  # fmt: skip
     assert failed(done) == []
-    told = {(host, what) for _, host, what in done.observations.notes}
-    assert {host for host, what in told if what == "membership-expired"} == {"guests-1", "guests-2"}
+    reports = {(host, what) for _, host, what in done.observations.notes}
+    assert {host for host, what in reports if what == "membership-expired"} == {"guests-1", "guests-2"}
 
 
 def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> None:
     hosts = "hosts: {peers: {count: 4}, upgraded: {count: 3, speaks: later}}\n"
     script = made("timeline: [{at: 20 s, restart: peers-2}]\nexpect: {at-end: [converged, one-leader]}\n", hosts)
     stage = SimulatedStage(script, 7, 1)
-    heard: list[bytes] = []
-    stage.world.network.recorder = lambda source, target, payload: heard.append(payload)
+    payloads: list[bytes] = []
+    stage.world.network.recorder = lambda source, target, payload: payloads.append(payload)
     done = Director(script, stage, 7, 1).play()
     assert done.held
-    assert UNKNOWN_WORD in heard
+    assert UNKNOWN_WORD in payloads
     ledger = stage.ledger("peers-2", "demo")
     assert ledger is not None
-    said = [record.raw for record in ledger.replica.records.values()]
-    assert sum(b'"later":"what nobody knows"' in raw for raw in said) == 3
+    raws = [record.raw for record in ledger.replica.records.values()]
+    assert sum(b'"later":"what nobody knows"' in raw for raw in raws) == 3
 
 
 def test_a_peer_that_moves_is_reached_where_it_is_once_all_know_it() -> None:
@@ -303,9 +303,9 @@ def test_a_script_that_cannot_be_played_is_refused_before_the_run(file: Path) ->
 
 def test_a_verdict_names_the_checks_that_this_world_cannot_make(file: Path) -> None:
     file.write_text(HOSTS + "expect: {at-end: [bounded, one-leader]}\n")
-    said = scenario("run", str(file), "--nodes", "6").stdout
-    assert "at-end: bounded — it held (not checked here: bounded: memory)\n" in said
-    assert "at-end: one-leader — it held\n" in said, "it stands on the same line"
+    output = scenario("run", str(file), "--nodes", "6").stdout
+    assert "at-end: bounded — it held (not checked here: bounded: memory)\n" in output
+    assert "at-end: one-leader — it held\n" in output, "it stands on the same line"
 
 
 def test_a_number_of_hosts_that_a_script_cannot_have_is_refused_with_its_line(file: Path) -> None:
@@ -364,9 +364,9 @@ def test_a_record_replays_and_one_that_was_altered_does_not(tmp_path: Path, file
     same = scenario("replay", str(record), "--quiet")
     assert same.exit_code == HELD, same.output
     assert "the same run, byte for byte" in same.stdout
-    said = orjson.loads(record.read_bytes())
-    said["marks"][4] = "0" * 16
-    record.write_bytes(orjson.dumps(said))
+    fields = orjson.loads(record.read_bytes())
+    fields["marks"][4] = "0" * 16
+    record.write_bytes(orjson.dumps(fields))
     other = scenario("replay", str(record), "--quiet")
     assert other.exit_code == FAILED
     assert "the run differs from second 5 on" in other.stdout

@@ -20,9 +20,7 @@ from scenarios.script.selectors import Everyone, Leader, Named, Of, Part, Rest
 from scenarios.script.tables import TOP, specs
 from smeg.errors import LocalError
 from tests.builders import QUICK
-from tests.scenarios.scripts import RIGHT
-
-DOCS = Path(__file__).parents[2] / "docs"
+from tests.scenarios.scripts import ALL_KINDS_OF_HOSTS, RIGHT, documented_examples
 
 
 def test_a_script_is_read_as_it_is_meant() -> None:
@@ -186,29 +184,12 @@ def test_a_reference_to_itself_is_a_mistake() -> None:
 
 # The page in the documentation.
 
-HOSTS = """\
-hosts:
-  peers: {count: 8}
-  clients: {count: 3, role: client, nat: yes}
-  guests: {count: 2, begins: outside}
-  exits: {count: 2, advertises: "::/0"}
-  others: {count: 4}
-  edge: {count: 2}
-meshes:
-  home: [peers, clients, exits]
-  office: [others]
-bridges:
-  edge: [home, office]
-"""
-
 
 def test_the_page_has_every_verb_and_every_check_with_examples_that_are_right() -> None:
-    page = (DOCS / "scenarios.md").read_text()
-    rows = [line.strip("| ").split(" | ") for line in page.splitlines() if line.startswith("| `")]
-    named = {word.strip("`"): row[-1].strip("`") for row in rows for word in row[0].split(", ")}
+    named = documented_examples()
     assert named.keys() >= VERBS.keys() | CHECKS.keys()
     crash = "timeline:\n  - {kill: peers-1, as: crash}\n  - traffic: {hosts: peers, to: clients}\n"
     for word in VERBS:
-        parse(f"{HOSTS}timeline:\n  - {named[word]}\n", word)
+        parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {named[word]}\n", word)
     for word in CHECKS:
-        parse(f"{HOSTS}{crash}expect:\n  at-end:\n    - {named[word]}\n", word)
+        parse(f"{ALL_KINDS_OF_HOSTS}{crash}expect:\n  at-end:\n    - {named[word]}\n", word)

@@ -17,6 +17,7 @@ from tests.scenarios.schema import text as schema_text
 from tests.scenarios.scripts import drawn_scripts
 
 DOCS = Path(__file__).parents[2] / "docs"
+VALIDATOR = jsonschema_rs.validator_for(schema())
 
 
 def test_the_schema_is_what_the_reader_goes_by() -> None:
@@ -33,7 +34,7 @@ def the_reader_takes(text: str) -> bool:
 
 
 def an_editor_takes(text: str) -> bool:
-    return jsonschema_rs.is_valid(schema(), yaml.safe_load(text))
+    return VALIDATOR.is_valid(yaml.safe_load(text))
 
 
 @pytest.mark.parametrize("path", library(), ids=lambda path: path.stem)

@@ -10,11 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scenarios.playing.run_record import Run
 from scenarios.playing.statuses import BEYOND, FAILED, HELD, IMPOSSIBLE
 from scenarios.script.model import Script
 from scenarios.script.reading import parse, read
 from scenarios.script.writing import write
-from scenarios.searching.attempt import Case, Outcome, attempt
+from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.reductions import undoes_as_much, without_events, without_group, without_mesh
 from scenarios.searching.shrinking import Shrinker, Shrunk, header_comment
 from tests.builders import QUICK
@@ -43,15 +44,15 @@ SCRIPT = parse(TEXT, "made.yaml")
 def failing(when: Callable[[Script, int], bool], check: str = "no-live-node-pruned") -> Callable[..., Outcome]:
     """Returns a player that needs no world. `when` says which scripts fail with which seeds."""
 
-    def play(case: Case, enough: Collection[str] = ()) -> Outcome:
-        return Outcome({check: "it was"} if when(case.script, case.seed) else {})
+    def play(run: Run, enough: Collection[str] = ()) -> Outcome:
+        return Outcome({check: "it was"} if when(run.script, run.seed) else {})
 
     return play
 
 
 def shrunk(play: Callable[..., Outcome], script: Script = SCRIPT, tries: int = 500) -> Shrunk:
-    case = Case(script, 50, 3)
-    return Shrinker(case, play(case), play, tries).shrink()
+    run = Run(script, 50, 3, "simulated")
+    return Shrinker(run, play(run), play, tries).shrink()
 
 
 def verbs(script: Script) -> list[str]:
@@ -64,51 +65,51 @@ def test_only_the_parts_that_cause_the_failure_are_left() -> None:
         return "Loss" in verbs(script) and isinstance(peers, int) and peers >= 5
 
     found = shrunk(failing(lambda script, seed: script is SCRIPT or fails(script, seed)))
-    script = found.case.script
+    script = found.run.script
     assert verbs(script) == ["Loss"]
     assert [(group.name, group.count) for group in script.hosts] == [("peers", 5)]
     assert list(script.meshes) == ["a"]
     assert [one.text for one in script.expect] == ["no-live-node-pruned"]
-    assert found.case.seed == 1, "with another seed it fails, too"
+    assert found.run.seed == 1, "with another seed it fails, too"
     assert not found.exhausted
 
 
 def test_an_event_keeps_the_events_that_it_depends_on() -> None:
     found = shrunk(failing(lambda script, seed: "Start" in verbs(script)))
-    assert verbs(found.case.script) == ["PowerOff", "Start"]
+    assert verbs(found.run.script) == ["PowerOff", "Start"]
 
 
 def test_no_more_runs_are_made_than_are_allowed_and_the_best_so_far_is_given() -> None:
-    runs: list[Case] = []
+    runs: list[Run] = []
 
-    def play(case: Case, enough: Collection[str] = ()) -> Outcome:
-        runs.append(case)
+    def play(run: Run, enough: Collection[str] = ()) -> Outcome:
+        runs.append(run)
         return Outcome({"no-loop": "it was"})
 
     found = shrunk(play, tries=7)
     assert (found.runs, len(runs)) == (7, 8), "one before shrinking"
     assert found.exhausted
-    assert found.case.nodes < 50
+    assert found.run.nodes < 50
 
 
 def test_a_smaller_script_with_another_failure_is_not_taken() -> None:
-    def play(case: Case, enough: Collection[str] = ()) -> Outcome:
-        return Outcome({"no-loop" if len(case.script.timeline) > 3 else "one-leader": "it was"})
+    def play(run: Run, enough: Collection[str] = ()) -> Outcome:
+        return Outcome({"no-loop" if len(run.script.timeline) > 3 else "one-leader": "it was"})
 
-    assert len(shrunk(play).case.script.timeline) == 4
+    assert len(shrunk(play).run.script.timeline) == 4
 
 
 def test_of_several_failures_the_first_is_kept_to() -> None:
     """The second check fails in smaller scripts, too, but must not take the place of the first."""
 
-    def play(case: Case, enough: Collection[str] = ()) -> Outcome:
-        first = {"no-live-node-pruned": "first"} if "Loss" in verbs(case.script) else {}
+    def play(run: Run, enough: Collection[str] = ()) -> Outcome:
+        first = {"no-live-node-pruned": "first"} if "Loss" in verbs(run.script) else {}
         return Outcome({**first, "one-leader": "second"})
 
     found = shrunk(play)
-    assert verbs(found.case.script) == ["Loss"]
+    assert verbs(found.run.script) == ["Loss"]
     assert next(iter(found.outcome.failures)) == "no-live-node-pruned"
-    assert [one.text for one in found.case.script.expect] == ["no-live-node-pruned"]
+    assert [one.text for one in found.run.script.expect] == ["no-live-node-pruned"]
 
 
 def test_of_two_expectations_of_one_check_the_one_that_failed_is_kept() -> None:
@@ -122,24 +123,24 @@ expect:
     - {known-by-all: one, within: 20 s, after: one}
     - {known-by-all: other, within: 1 s, after: other}
 """
-    case = Case(parse(text, "made.yaml"), 5, 1)
-    found = Shrinker(case, attempt(case), attempt, 30).shrink()
-    assert [one.after for one in found.case.script.expect] == ["other"]
-    assert [event.name for event in found.case.script.timeline] == ["other"]
+    run = Run(parse(text, "made.yaml"), 5, 1, "simulated")
+    found = Shrinker(run, attempt(run), attempt, 30).shrink()
+    assert [one.after for one in found.run.script.expect] == ["other"]
+    assert [event.name for event in found.run.script.timeline] == ["other"]
 
 
 def test_ctrl_c_returns_the_smallest_script_so_far() -> None:
-    runs: list[Case] = []
+    runs: list[Run] = []
 
-    def play(case: Case, enough: Collection[str] = ()) -> Outcome:
-        runs.append(case)
+    def play(run: Run, enough: Collection[str] = ()) -> Outcome:
+        runs.append(run)
         if len(runs) > 5:
             raise KeyboardInterrupt
         return Outcome({"no-loop": "it was"})
 
     found = shrunk(play)
     assert found.interrupted
-    assert found.case == runs[4]
+    assert found.run == runs[4]
     assert "in 5 runs (interrupted)" in header_comment(found, runs[0], Path("small.yaml"))[0]
 
 
@@ -152,7 +153,7 @@ expect:
   at-end: [{no-interface-left: peers-2}]
   eventually: [{known-by-all: power-off, within: 1 s}]
 """
-    outcome = attempt(Case(parse(text, "made.yaml"), 4, 1))
+    outcome = attempt(Run(parse(text, "made.yaml"), 4, 1, "simulated"))
     assert list(outcome.failures) == ["bounded", "known-by-all", "no-interface-left"]
 
 
@@ -202,6 +203,7 @@ expect: {eventually: [{converged: , within: 9 s, after: kill}]}
         ("pause: 2 of peers", "resume: everyone"),
         ("isolate: peers-1", "heal: "),
         ("partition: [peers, rest]", "heal: "),
+        ("block: {hosts: peers-1, to: peers-2}", "heal: "),
         ("loss: {share: 50 %, lasts: 1 s}", "loss: 50 %"),
     ],
 )

@@ -21,14 +21,14 @@ class Inbox:
 
     def __init__(self, line: Line, name: str) -> None:
         self.line = line
-        self.came: list[bytes] = []
+        self.payloads: list[bytes] = []
         self.at: list[float] = []
         self.resets: list[bytes] = []
         self.station: Station = line.network.station(name.encode(), name, f"address of {name}")
         line.network.listen(self.station, self)
 
     def arrive(self, curve: bytes, mesh: str, channel: Channel, payload: bytes) -> None:
-        self.came.append(payload)
+        self.payloads.append(payload)
         self.at.append(self.line.runtime.time)
 
     def connection_reset(self, curve: bytes) -> None:
@@ -53,17 +53,17 @@ class Line:
     def run(self, seconds: float = 60.0) -> None:
         self.runtime.run(self.runtime.time + seconds)
 
-    def heard(self, source: Inbox, target: Inbox) -> bool:
+    def arrives(self, source: Inbox, target: Inbox) -> bool:
         """Whether a message from `source` reaches `target` now."""
-        before = len(target.came)
+        before = len(target.payloads)
         self.send(source, target, b"?")
         self.run()
-        return len(target.came) > before
+        return len(target.payloads) > before
 
     def reach(self) -> set[tuple[str, str]]:
         """The pairs of stations, by name, of which the first can send to the second."""
         pairs = [(one, other) for one in self.ends for other in self.ends if one is not other]
-        return {(one.station.name, other.station.name) for one, other in pairs if self.heard(one, other)}
+        return {(one.station.name, other.station.name) for one, other in pairs if self.arrives(one, other)}
 
 
 def curves(*ends: Inbox) -> Iterable[bytes]:
@@ -77,8 +77,8 @@ def test_one_way_takes_a_lognormal_time_and_later_messages_may_overtake() -> Non
     payloads = [str(number).encode() for number in range(MANY)]
     line.send(a, b, *payloads)
     line.run()
-    assert sorted(b.came) == sorted(payloads)
-    assert b.came != payloads
+    assert sorted(b.payloads) == sorted(payloads)
+    assert b.payloads != payloads
     assert b.at[MANY // 2] == pytest.approx(MEDIAN_LATENCY, rel=0.1)
     assert b.at[int(MANY * 0.84)] == pytest.approx(MEDIAN_LATENCY * 1.65, rel=0.15), "a deviation of half in the log"
 
@@ -121,10 +121,10 @@ def test_through_a_cut_of_one_way_only_connections_that_stand_carry_something() 
     line.send(a, b, b"hello")
     line.run()
     line.network.blocked |= {("b", "a"), ("c", "a")}
-    assert line.heard(a, b)
-    assert not line.heard(a, c)
+    assert line.arrives(a, b)
+    assert not line.arrives(a, c)
     line.network.heal()
-    assert line.heard(a, c)
+    assert line.arrives(a, c)
 
 
 @pytest.mark.parametrize("share", [0.05, 0.3])
@@ -136,8 +136,8 @@ def test_about_the_share_of_messages_is_lost_or_doubled(share: float) -> None:
         line.network.loss, line.network.duplicate = lost, doubled
         line.send(a, b, *(str(number).encode() for number in range(MANY)))
         line.run()
-        assert len(b.came) / MANY == pytest.approx(1 + doubled - lost, abs=0.03)
-        assert len(set(b.came)) / MANY == pytest.approx(1 - lost, abs=0.03)
+        assert len(b.payloads) / MANY == pytest.approx(1 + doubled - lost, abs=0.03)
+        assert len(set(b.payloads)) / MANY == pytest.approx(1 - lost, abs=0.03)
 
 
 def test_stragglers_take_many_times_as_long() -> None:
@@ -148,7 +148,7 @@ def test_stragglers_take_many_times_as_long() -> None:
     line.send(a, b, *(str(number).encode() for number in range(MANY)))
     line.run()
     late = [at for at in b.at if at > 1.01 * MEDIAN_LATENCY]
-    assert len(b.came) == MANY
+    assert len(b.payloads) == MANY
     assert len(late) / MANY == pytest.approx(0.2, abs=0.03)
     assert 0.9 * STRAGGLE * MEDIAN_LATENCY < max(late) <= (1 + STRAGGLE) * MEDIAN_LATENCY
 
@@ -208,9 +208,9 @@ def test_a_daemon_that_is_gone_resets_watched_connections_and_refuses_others() -
     assert (a.resets, c.resets) == ([b.station.curve], []), "who is cut off hears of nothing"
     line.network.heal()
     assert line.network.probe(a.station, b.station.curve, (Endpoint("address of b", 1),)) is State.REFUSING
-    assert not line.heard(a, b)
+    assert not line.arrives(a, b)
     line.network.listen(b.station, b)
-    assert line.heard(a, b)
+    assert line.arrives(a, b)
 
 
 def test_a_host_that_is_off_says_nothing() -> None:
@@ -221,7 +221,7 @@ def test_a_host_that_is_off_says_nothing() -> None:
     line.run()
     assert a.resets == []
     assert line.network.probe(a.station, b.station.curve, (Endpoint("address of b", 1),)) is State.OFF
-    assert not line.heard(a, b)
+    assert not line.arrives(a, b)
 
 
 def test_messages_in_flight_to_a_daemon_that_ends_are_lost() -> None:
@@ -231,9 +231,9 @@ def test_messages_in_flight_to_a_daemon_that_ends_are_lost() -> None:
         line.send(a, b, b"on its way")
         end(line.network, b.station)
         line.run()
-        assert b.came == []
+        assert b.payloads == []
         line.network.listen(b.station, b)
-        assert line.heard(a, b)
+        assert line.arrives(a, b)
 
 
 def test_after_a_restart_there_is_a_handshake_again() -> None:
@@ -257,7 +257,7 @@ def test_equal_seeds_draw_equal_fates() -> None:
         line.network.loss, line.network.duplicate, line.network.reordered = 0.1, 0.1, 0.1
         line.send(a, b, *(str(number).encode() for number in range(50)))
         line.run()
-        return list(zip(b.came, b.at, strict=True))
+        return list(zip(b.payloads, b.at, strict=True))
 
     assert fate(1) == fate(1)
     assert fate(1) != fate(2)

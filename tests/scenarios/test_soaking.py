@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from scenarios.playing.run_record import Run
 from scenarios.playing.statuses import FAILED, HELD, IMPOSSIBLE
 from scenarios.real.hosts import children
 from scenarios.script.reading import parse
-from scenarios.searching.attempt import Case, Outcome, attempt
+from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.soaking import MOST_KEPT, SoakState, load, save
 from smeg.errors import LocalError
 from smeg.liveness import failure_detector
@@ -91,31 +92,31 @@ expect: {always: [no-live-node-pruned], at-end: [one-leader]}
 
 def test_a_failure_has_the_kind_of_its_check_and_may_end_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     script = parse(SCRIPT.replace("{wait: 9 s, kill: clients-9 }, ", ""), "made.yaml")
-    assert attempt(Case(script, 5, 1)).failures == {}
+    assert attempt(Run(script, 5, 1, "simulated")).failures == {}
     monkeypatch.setattr(Heartbeat, "_is_cut_off", lambda self, now: False)
     monkeypatch.setattr(LocalHealth, "works", lambda self, now: True)
     monkeypatch.setattr(failure_detector, "QUORUM", 1)
     monkeypatch.setattr(failure_detector, "MIN_SUSPECTING", 1)
-    whole = attempt(Case(script, 5, 1))
+    whole = attempt(Run(script, 5, 1, "simulated"))
     assert "no-live-node-pruned" in whole.failures
-    assert attempt(Case(script, 5, 1), ["no-live-node-pruned"]).seconds < whole.seconds - 10.0
+    assert attempt(Run(script, 5, 1, "simulated"), ["no-live-node-pruned"]).seconds < whole.seconds - 10.0
 
 
 def test_an_actor_that_fails_is_a_kind_of_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     break_heartbeat_actor(monkeypatch)
-    found = attempt(Case(parse("hosts: {peers: {count: 3}}\n", "made.yaml"), 3, 1))
+    found = attempt(Run(parse("hosts: {peers: {count: 3}}\n", "made.yaml"), 3, 1, "simulated"))
     assert list(found.failures) == ["heartbeat failed: ZeroDivisionError"]
 
 
 def test_an_event_that_cannot_be_is_a_kind_of_failure() -> None:
     script = parse("hosts: {peers: {count: 3}}\ntimeline: [{power-off: everyone}, {kill: running}]\n", "made.yaml")
-    assert list(attempt(Case(script, 3, 1)).failures) == ["kill cannot be done"]
+    assert list(attempt(Run(script, 3, 1, "simulated")).failures) == ["kill cannot be done"]
 
 
 def test_the_command_says_how_to_repeat_a_failure(tmp_path: Path) -> None:
     save(SoakState(1, 8, 10.0, 7, {"kill": 1}, {"7": {"converged": "eventually: converged: not"}}), tmp_path)
-    said = scenario("soak", "--minutes", "0", "--keep", str(tmp_path))
-    assert said.exit_code == FAILED
-    assert "drawn-7: eventually: converged: not" in said.stdout
-    assert "smeg-scenario draw 7" in said.stdout
+    result = scenario("soak", "--minutes", "0", "--keep", str(tmp_path))
+    assert result.exit_code == FAILED
+    assert "drawn-7: eventually: converged: not" in result.stdout
+    assert "smeg-scenario draw 7" in result.stdout
     assert scenario("draw", "7").stdout.startswith("name: drawn-7\n")

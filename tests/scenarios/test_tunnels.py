@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from actors.device import DeviceActor
+from scenarios.playing.run_record import Run
 from scenarios.playing.verdicts import Play
 from scenarios.script.reading import parse
-from scenarios.searching.attempt import Case, attempt
+from scenarios.searching.attempt import attempt
 from scenarios.simulated.simulated_host import SimulatedHost
 from smeg import messages as m
 from tests.scenarios.playing import played_on_stage
@@ -109,4 +110,4 @@ def test_a_client_is_not_pruned_when_both_of_its_peers_move() -> None:
     """They cannot dial it, and it knows only their old addresses. The seeds choose the peers that move."""
     text = "timeline: [{at: 5 s, roam: 3 of peers}]\nexpect: {always: [no-live-node-pruned]}\n"
     script = parse(HOSTS + text, "made.yaml")
-    assert [seed for seed in range(1, 7) if attempt(Case(script, 5, seed)).failures] == []
+    assert [seed for seed in range(1, 7) if attempt(Run(script, 5, seed, "simulated")).failures] == []

@@ -118,24 +118,24 @@ def test_an_invitation_is_waited_for_and_of_several_the_last_counts() -> None:
     invitations.requested("mesh")
     invitations.requested("mesh")
     assert invitations.use("mesh", used.append)
-    invitations.answered("mesh", {"peer": "one"})
+    invitations.answered("mesh", "one")
     assert used == []
-    invitations.answered("mesh", {"peer": "two"})
-    assert used == [{"peer": "two"}]
+    invitations.answered("mesh", "two")
+    assert used == ["two"]
     assert invitations.use("mesh", used.append)
-    assert used == [{"peer": "two"}, {"peer": "two"}]
+    assert used == ["two", "two"]
 
 
 def test_after_a_refused_invitation_the_previous_one_is_used() -> None:
     invitations, used = Invitations(), list[object]()
     for mesh in ("old", "new"):
         invitations.requested(mesh)
-    invitations.answered("old", {"peer": "before"})
+    invitations.answered("old", "before")
     invitations.requested("old")
     for mesh in ("old", "new"):
         assert invitations.use(mesh, used.append)
         invitations.answered(mesh, None)
-    assert used == [{"peer": "before"}]
+    assert used == ["before"]
 
 
 # Copies.
