@@ -21,7 +21,7 @@ LONGEST = (
     "default_route", "shared_networks", "exit_closed", "real_scenarios", "page", "up", "scripts", "real_mesh",
     "exit_daemons", "offices", "nobody_answers", "pasted_pages", "first_machines", "doctor_on_hosts", "port_mapping",
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema", "rules_page",
-    "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "roles", "names_on_hosts",
+    "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "names_on_hosts",
     "killed_commands", "full_disks", "last_resort", "relay_offload", "static_clients", "hooks", "scenarios",
     "true_verdicts", "report",
 )  # fmt: skip

@@ -54,12 +54,12 @@ def check_refusal(status: int, stdout: str, stderr: str) -> Refusal:
     assert status == 1, (status, stdout, stderr)
     assert TRACEBACK not in stdout + stderr
     error = json.loads(stdout)["error"]
-    said = Refusal(error["code"], error["message"], error["hint"])
-    assert said.message, "it says what is wrong"
-    assert said.hint, f"it says what to do next: {said}"
-    assert said.code != "internal"
-    assert stderr == f"error: {said.message}\nhint: {said.hint}\n"
-    return said
+    refusal = Refusal(error["code"], error["message"], error["hint"])
+    assert refusal.message, "it says what is wrong"
+    assert refusal.hint, f"it says what to do next: {refusal}"
+    assert refusal.code != "internal"
+    assert stderr == f"error: {refusal.message}\nhint: {refusal.hint}\n"
+    return refusal
 
 
 def check_start_error(status: int, stderr: str) -> tuple[str, str]:
@@ -67,10 +67,10 @@ def check_start_error(status: int, stderr: str) -> tuple[str, str]:
     assert status == 1, (status, stderr)
     assert TRACEBACK not in stderr
     assert stderr.count("error: ") == 1
-    before, _, said = stderr.partition("error: ")
+    before, _, error = stderr.partition("error: ")
     assert not before or before.endswith("\n")
-    message, separator, hint = said.partition("\nhint: ")
-    assert separator, f"it says what to do next: {said}"
+    message, separator, hint = error.partition("\nhint: ")
+    assert separator, f"it says what to do next: {error}"
     return message, hint.strip()
 
 

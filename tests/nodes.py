@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from click.testing import CliRunner, Result
 
 from scenarios.real.hosts import Host, Process, World
+from smeg.cli.main import main
 from smeg.edges.serving.control import call
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.errors import LocalError
@@ -65,11 +67,15 @@ def make_world() -> World:
     return World()
 
 
+def control_socket(host: Host) -> Path:
+    return host.folder.parent / "smegmesh/control.sock"
+
+
 def ask_daemon(host: Host, command: str, **arguments: object) -> Any:
     """Send a command to the daemon of a host as `smeg-cli` does. Raises `LocalError`.
 
     Tests ask again and again while they wait, and a process for each question would keep a processor busy."""
-    return call(host.folder.parent / "smegmesh/control.sock", command, arguments, 40 * PATIENCE)
+    return call(control_socket(host), command, arguments, 40 * PATIENCE)
 
 
 class Node:
@@ -80,7 +86,7 @@ class Node:
         self.host = host
         self.name = host.name
         endpoint = host.address(4 if family == 4 else 6)
-        settings = {
+        self._settings: dict[str, object] = {
             "name": host.name,
             "stateDir": "/run/home/state",
             "role": "peer",
@@ -89,8 +95,7 @@ class Node:
             "backend": backend,
             **keys,
         }
-        text = "".join(f"{key}: {json.dumps(value)}\n" for key, value in settings.items() if value is not None)
-        (host.folder / "node.yaml").write_text(text)
+        self._write_configuration()
         self.daemon: Process | None = None
         self._log = host.folder / "smeg-node.log"
 
@@ -98,6 +103,16 @@ class Node:
         """`launcher` is a command that runs the daemon, such as `env NAME=value`."""
         self.daemon = self.host.start([*launcher, "smeg-node", "--config", "node.yaml"], log=self._log)
         wait_for(f"{self.name} answers", self.answers, 30)
+
+    def reconfigure(self, **keys: object) -> Any:
+        """Set these keys in the configuration file, and let the daemon read it again. Returns its answer."""
+        self._settings |= keys
+        self._write_configuration()
+        return self.call("reload")
+
+    def _write_configuration(self) -> None:
+        lines = (f"{key}: {json.dumps(value)}\n" for key, value in self._settings.items() if value is not None)
+        (self.host.folder / "node.yaml").write_text("".join(lines))
 
     def kill9(self) -> None:
         assert self.daemon is not None
@@ -130,11 +145,21 @@ class Node:
     def ask(self, *argv: str, input: str | None = None) -> Any:
         """The JSON that a `smeg-cli` command prints. Raises `LocalError` if the command fails."""
         done = self.cli("--json", *argv, check=False, input=input)
-        answer = json.loads(done.stdout)
-        if done.returncode not in (0, 3):
-            error = answer.get("error", answer)
-            raise LocalError(error["code"], error["message"], error["hint"])
-        return answer
+        return _answer(done.returncode, done.stdout)
+
+    def cli_in_process(self, *argv: str, check: bool = True, input: str | None = None) -> Result:
+        """Like `cli`, but a tenth as expensive, because no program starts. The command runs outside the host, so it may
+        only talk to a running daemon and use absolute paths. `rotate-key`, for example, also pings. Two threads must
+        not do this at the same time."""
+        options = ["--socket", str(control_socket(self.host)), "--timeout", f"{40 * PATIENCE:g}"]
+        done = CliRunner().invoke(main, [*options, *argv], input=input, catch_exceptions=False)
+        assert not check or done.exit_code == 0, done.output
+        return done
+
+    def ask_in_process(self, *argv: str, input: str | None = None) -> Any:
+        """Like `ask`, with the limits of `cli_in_process`."""
+        done = self.cli_in_process("--json", *argv, check=False, input=input)
+        return _answer(done.exit_code, done.stdout)
 
     def call(self, command: str, **arguments: object) -> Any:
         return ask_daemon(self.host, command, **arguments)
@@ -166,6 +191,14 @@ class Node:
         return {word for word in lines if word.endswith("=")}
 
 
+def _answer(status: int, stdout: str) -> Any:
+    answer = json.loads(stdout)
+    if status not in (0, 3):
+        error = answer.get("error", answer)
+        raise LocalError(error["code"], error["message"], error["hint"])
+    return answer
+
+
 def showconf(text: str) -> dict[str, dict[str, str]]:
     """The peers in the output of `wg showconf`, by public key. Each has its fields as text."""
     peers: dict[str, dict[str, str]] = {}
@@ -189,6 +222,11 @@ def form_mesh(nodes: list[Node], mesh: str) -> None:
     token = first.call("invite", mesh=mesh, uses=max(1, len(others)))["token"]
     for node in others:
         node.call("join-mesh", token=token)
+
+
+def start_mesh(nodes: list[Node], mesh: str) -> None:
+    all_at_once(node.start for node in nodes)
+    form_mesh(nodes, mesh)
 
 
 def wait_until_all_alive(nodes: list[Node], mesh: str) -> None:

@@ -17,8 +17,8 @@ def recipes(page: str) -> dict[str, list[str]]:
     return {heading: re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL) for heading, text in pairs}
 
 
-def with_code(block: str, said: str) -> str:
-    """The block with the example code replaced by the one in `said`, which another machine has printed."""
-    found = re.search(r"\d+-[a-z]+-[a-z]+@\S+", said)
-    assert EXAMPLE not in block or found, said
+def with_code(block: str, output: str) -> str:
+    """The block with the example code replaced by the one in `output`, which another machine has printed."""
+    found = re.search(r"\d+-[a-z]+-[a-z]+@\S+", output)
+    assert EXAMPLE not in block or found, output
     return block.replace(EXAMPLE, found[0]) if found else block

@@ -39,8 +39,8 @@ class StandingMesh(World):
     def change_record(self, host: Host) -> None:
         """The host publishes a new record."""
         before = self.membership(host).ledger.replica.records[host.key]
-        said = OwnRecord(before.name, before.gossip, before.wireguard, before.keepalive + 1)
-        record = seal_record(self.mesh, said, before.counter + 1, before.credential, host.identity, host.key)
+        record_fields = OwnRecord(before.name, before.gossip, before.wireguard, before.keepalive + 1)
+        record = seal_record(self.mesh, record_fields, before.counter + 1, before.credential, host.identity, host.key)
         self._actor(host).address.tell(m.Publish(self.mesh, (record.raw,)))
 
     def roots(self) -> set[bytes]:

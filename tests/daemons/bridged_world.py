@@ -25,7 +25,7 @@ from smeg.model.route_policy import MeshPolicy, RoutePolicy
 
 ALL_PAIRS = 150
 """addresses up to which every pair is checked."""
-Place = tuple[int, int]
+Membership = tuple[int, int]
 """The numbers of a host and of one of its meshes. Together they stand for an address."""
 
 
@@ -102,11 +102,11 @@ class Bridge(Host):
         super().on_message(message)
         match message:
             case m.DeviceApplied():
-                self.world.applied(self, message)
+                self.world.on_device_applied(self, message)
             case m.RoutesChanged():
                 self.world.routed_at = self.world.runtime.time
             case m.LivenessChanged():
-                self.world.judged(self, message)
+                self.world.on_liveness(self, message)
 
 
 class BridgedWorld(World):
@@ -159,15 +159,15 @@ class BridgedWorld(World):
 
     # Reports while the world runs.
 
-    def applied(self, host: Host, message: m.DeviceApplied) -> None:
+    def on_device_applied(self, host: Host, message: m.DeviceApplied) -> None:
         if host.name in self._gone:
             return
         if self._watching:
-            self._look_for_loops(host, self.packets.moved(host.name, message.mesh, message.plan))
+            self._find_loops(host, self.packets.moved(host.name, message.mesh, message.plan))
         else:
             self.packets.put(host.name, message.mesh, message.plan)
 
-    def judged(self, host: Host, message: m.LivenessChanged) -> None:
+    def on_liveness(self, host: Host, message: m.LivenessChanged) -> None:
         for key in message.pruned:
             name = self._names[key]
             if name in self._gone:
@@ -182,7 +182,7 @@ class BridgedWorld(World):
         """Look for loops from now on."""
         self._watching = True
 
-    def _look_for_loops(self, host: Host, moved: Iterable[IPv6Network]) -> None:
+    def _find_loops(self, host: Host, moved: Iterable[IPv6Network]) -> None:
         """Check whether a packet that passes this host now goes in a circle. A loop begins where a host has chosen a
         new route."""
         for prefix in moved:
@@ -200,7 +200,7 @@ class BridgedWorld(World):
         """The data that a host has about one of its meshes."""
         return self.hosts[number].dashboard.find(self.mesh_ids[mesh])
 
-    def walk(self, sender: Place, to: Place) -> Walk:
+    def walk(self, sender: Membership, to: Membership) -> Walk:
         """The path of a packet between two hosts. Each of them is given with the mesh whose address is used."""
         return self.packets.walk(self.hosts[sender[0]].name, self.address(*sender), self.address(*to))
 
@@ -214,7 +214,7 @@ class BridgedWorld(World):
                 graph.add_edges_from((("host", number), ("mesh", mesh)) for mesh in within)
         return graph
 
-    def check(self, pairs: Iterable[tuple[Place, Place]]) -> list[str]:
+    def check(self, pairs: Iterable[tuple[Membership, Membership]]) -> list[str]:
         """Finds errors between pairs of addresses. Every packet should arrive if there is a path, and only then, by a
         shortest path."""
         graph, wrong = self.graph(), []
@@ -228,8 +228,8 @@ class BridgedWorld(World):
             crossed = self._crossed(walk) if walk.end is End.ARRIVED else None
             # A host in several meshes may be nearer to the destination than the mesh of its source address.
             if (crossed is None) != (expected is None) or (crossed or 0) > (expected or 0):
-                said = f"{walk.end}: {' '.join(walk.hosts)}"
-                wrong.append(f"from {sender} to {to}: {said}; a shortest way crosses {expected} meshes")
+                path = f"{walk.end}: {' '.join(walk.hosts)}"
+                wrong.append(f"from {sender} to {to}: {path}; a shortest path crosses {expected} meshes")
         return wrong
 
     def _crossed(self, walk: Walk) -> int:
@@ -247,17 +247,17 @@ class BridgedWorld(World):
     def _within(self, name: str) -> Sequence[int]:
         return self.topology.hosts[self._numbers[name]]
 
-    def pairs(self, chance: Random) -> Iterator[tuple[Place, Place]]:
+    def pairs(self, chance: Random) -> Iterator[tuple[Membership, Membership]]:
         """All pairs of addresses of live hosts. If there are many, each address is paired with only one address of each
         mesh."""
         hosts = enumerate(self.topology.hosts)
         living = [(number, mesh) for number, within in hosts if self.alive(number) for mesh in within]
-        by_mesh: dict[int, list[Place]] = {}
-        for place in living:
-            by_mesh.setdefault(place[1], []).append(place)
+        by_mesh: dict[int, list[Membership]] = {}
+        for membership in living:
+            by_mesh.setdefault(membership[1], []).append(membership)
         for sender in living:
-            for places in by_mesh.values():
-                for to in places if len(living) <= ALL_PAIRS else [chance.choice(places)]:
+            for memberships in by_mesh.values():
+                for to in memberships if len(living) <= ALL_PAIRS else [chance.choice(memberships)]:
                     yield sender, to
 
 

@@ -1,7 +1,8 @@
-"""Sets up a WireGuard interface as a daemon does, but without a daemon. Standard input describes the interface as JSON.
+"""Sets up a WireGuard interface as a daemon does, but without a daemon: `python -m tests.daemons.device_on_host KIND`.
 
-`python -m tests.daemons.device_on_host KIND leave` kills itself and leaves the interface behind. `... end` adopts an
-interface that was left behind, and removes it at the end.
+Each line of standard input describes the interface as JSON, and a new process sets it up. That process then kills
+itself and leaves the interface behind, or with `"end": true` checks the `adopted` routes and removes it. The answer
+is a line with its exit status.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import sys
 from collections.abc import Iterable
 from dataclasses import replace
 from ipaddress import IPv6Interface, IPv6Network
-from typing import Any
+from typing import Any, NoReturn
 
 from smeg.device.plan import difference
 from smeg.documents.endpoints import Endpoint
@@ -30,7 +31,7 @@ def spec(seed: int, behind: Iterable[str] = ()) -> InterfaceSpec:
     return InterfaceSpec("smeg-test", Secret(bytes([seed]) * 32), PORT, 1420, (GOSSIP_PORT,), offered)
 
 
-def wish(now: DeviceState, given: dict[str, Any]) -> DeviceState:
+def desired_state(now: DeviceState, given: dict[str, Any]) -> DeviceState:
     def prefixes(name: str) -> tuple[IPv6Network, ...]:
         return tuple(sorted(IPv6Network(text) for text in given.get(name, ())))
 
@@ -49,18 +50,21 @@ def wish(now: DeviceState, given: dict[str, Any]) -> DeviceState:
     )
 
 
-def main(kind: str, then: str) -> None:
-    given = json.load(sys.stdin)
+def set_up(kind: str, given: dict[str, Any]) -> NoReturn:
     backend = open_backend(kind, "wireguard-go", spec(given["seed"], given.get("behind", ())))
     now = backend.read()
-    goal = wish(now, given)
+    goal = desired_state(now, given)
     backend.apply(difference(now, goal, {}))
     assert backend.read() == goal, (backend.read(), goal)
-    if then == "leave":
+    if not given.get("end"):
         os.kill(os.getpid(), signal.SIGKILL)
-    print("unmarked before:", *map(str, now.unmarked_routes))
+    assert list(map(str, now.unmarked_routes)) == given["adopted"]
     backend.close()
+    sys.exit()
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], sys.argv[2])
+    for line in sys.stdin:
+        if not os.fork():
+            set_up(sys.argv[1], json.loads(line))
+        print(os.waitstatus_to_exitcode(os.wait()[1]), flush=True)

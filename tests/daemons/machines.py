@@ -5,13 +5,12 @@ They already have the programs of this checkout, so commands that install or upg
 
 from __future__ import annotations
 
-import json
 import sys
 from typing import Any
 
 from scenarios.real.hosts import Host, World
 from tests.daemons.fresh import fresh
-from tests.nodes import PATIENCE
+from tests.nodes import PATIENCE, ask_daemon
 from tests.pasting import EXAMPLE, with_code
 
 _TOOLS = """
@@ -25,7 +24,7 @@ import os, pty, sys
 pid, terminal = pty.fork()
 if not pid:
     os.execvp("sh", ["sh", "-ec", "PATH=/run/home/bin:$PATH\\n" + sys.argv[1]])
-said = b""
+output = b""
 while True:
     try:
         piece = os.read(terminal, 4096)
@@ -33,10 +32,10 @@ while True:
         break
     if not piece:
         break
-    said += piece
-    if said.rstrip().endswith(b":") and b"assphrase" in said.splitlines()[-1] or b"onfirmation:" in piece:
+    output += piece
+    if output.rstrip().endswith(b":") and b"assphrase" in output.splitlines()[-1] or b"onfirmation:" in piece:
         os.write(terminal, b"correct horse\\n")
-sys.stdout.buffer.write(said.replace(b"\\r", b""))
+sys.stdout.buffer.write(output.replace(b"\\r", b""))
 sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
 """
 """Runs commands on a terminal, and types a passphrase where one is asked for."""
@@ -53,21 +52,21 @@ class Machines:
 
     def paste(self, name: str, block: str) -> str:
         """Paste commands into the terminal of this machine, and return the output."""
-        done = self[name].run([sys.executable, "-c", _TERMINAL, block], check=False, timeout=90 * PATIENCE)
+        done = self[name].run([sys.executable, "-IS", "-c", _TERMINAL, block], check=False, timeout=90 * PATIENCE)
         assert done.returncode == 0, f"{name}$ {block}\n{done.stdout}{done.stderr}"
         return done.stdout
 
     def follow(self, blocks: list[str], names: list[str]) -> None:
-        """Paste each block of a recipe on the machine with the matching place in `names`. The example code is replaced
+        """Paste each block of a recipe on the machine with the same position in `names`. The example code is replaced
         by the one that was printed last."""
-        said = ""
+        output = ""
         for name, block in zip(names, blocks, strict=True):
-            if EXAMPLE in block and not said:
-                said = self.paste("one", "smeg-cli invite --code")
-            said = self.paste(name, with_code(block, said))
+            if EXAMPLE in block and not output:
+                output = self.paste("one", "smeg-cli invite --code")
+            output = self.paste(name, with_code(block, output))
 
-    def ask(self, name: str, *argv: str) -> Any:
-        return json.loads(self[name].run(["smeg-cli", "--json", *argv]).stdout)
+    def ask(self, name: str, command: str, **arguments: object) -> Any:
+        return ask_daemon(self[name], command, **arguments)
 
     def pings(self, name: str, other: str) -> bool:
         return self[name].run(["ping", "-c1", "-W1", other], check=False).returncode == 0

@@ -22,11 +22,11 @@ def listen(interface: str) -> socket.socket:
 
 
 def answer(one: socket.socket) -> None:
-    message, said, _, sender = one.recvmsg(4096, socket.CMSG_SPACE(20))
+    message, ancillary, _, sender = one.recvmsg(4096, socket.CMSG_SPACE(20))
     if message[:1] == bytes([_REQUEST]):
-        # `said` has the destination address and the interface of the request. The answer uses them as its source
+        # `ancillary` has the destination address and the interface of the request. The answer uses them as its source
         # address and its interface. The kernel computes the checksum.
-        one.sendmsg([bytes([_REPLY]) + message[1:]], said, 0, sender)
+        one.sendmsg([bytes([_REPLY]) + message[1:]], ancillary, 0, sender)
 
 
 def main() -> None:

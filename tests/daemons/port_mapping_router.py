@@ -45,15 +45,15 @@ SETTINGS = "ext_ifname=eth0", "listening_ip=eth1", "secure_mode=yes"
 
 
 class OpeningRouter:
-    def __init__(self, nat: Nat, spoken: str) -> None:
-        """The router of `nat` opens ports with the protocol `spoken` after `start` has been called."""
+    def __init__(self, nat: Nat, protocol: str) -> None:
+        """The router of `nat` opens ports with this protocol after `start` has been called."""
         if shutil.which("miniupnpd") is None:
             pytest.skip("there is no miniupnpd")
         self._host = nat.router
-        self._enabled = ("no", "yes") if spoken == "UPnP" else ("yes", "no")
+        self._enabled = ("no", "yes") if protocol == "UPnP" else ("yes", "no")
         self._daemon: Process | None = None
         self._host.run(["nft", OPENED_PASS])
-        if spoken == "NAT-PMP":
+        if protocol == "NAT-PMP":
             self._host.run(["nft", "-f", "-"], input=OLD)
             self._host.start([sys.executable, "-c", NO_PCP])
 

@@ -2,44 +2,19 @@
 
 from __future__ import annotations
 
-import os
 import re
-import signal
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from itertools import permutations
 from types import MappingProxyType
 
-from scenarios.real.hosts import Host, World
+from scenarios.real.hosts import World
 from tests.nodes import PATIENCE, Node, all_at_once, wait_for, wait_for_value
 
 SOON = 5.0
 """seconds from a failure until traffic goes another way."""
 SETTLES = 30.0
 """seconds until all routes and paths are the best ones."""
-
-
-class Stream:
-    """Pings an address from a host until `lost` is called."""
-
-    def __init__(self, host: Host, address: str, interval: float) -> None:
-        self._log = host.folder / f"stream-{address.replace(':', '-')}.log"
-        self._log.unlink(missing_ok=True)
-        self._ping = host.start(["ping", "-n", f"-i{interval:g}", address], log=self._log)
-
-    def text(self) -> str:
-        return self._log.read_text()
-
-    def lost(self) -> list[int]:
-        """Stop the pings, and return the sequence numbers of the unanswered ones, counted from 1. Pings that are still
-        on their way count as lost."""
-        if self._ping.running:
-            os.kill(self._ping.pid, signal.SIGINT)
-            self._ping.wait(10 * PATIENCE)
-        found = re.search(r"(\d+) packets transmitted", self.text())
-        assert found is not None, self.text()
-        answered = {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl=", self.text())}
-        return sorted({*range(1, int(found[1]) + 1)} - answered)
 
 
 class Meshes:
@@ -78,13 +53,9 @@ class Meshes:
         return [mesh for mesh, names in self.meshes.items() if name in names]
 
     def form(self) -> None:
-        # The first daemon starts alone, so that the others find the programs in the disk cache. It would be no faster
-        # to start more at once than there are processors.
-        first, *others = self.nodes.values()
-        first.start()
-        all_at_once((node.start for node in others), os.cpu_count() or 1)
+        all_at_once(node.start for node in self.nodes.values())
         all_at_once(partial(self._form, mesh) for mesh in self.meshes)
-        self.look_up()
+        self._store_addresses()
 
     def _form(self, mesh: str) -> None:
         first, *others = (self.nodes[name] for name in self.meshes[mesh])
@@ -92,7 +63,7 @@ class Meshes:
         token = first.call("invite", mesh=mesh, uses=max(1, len(others)), **self._invite)["token"]
         all_at_once(partial(node.call, "join-mesh", token=token) for node in others)
 
-    def look_up(self) -> None:
+    def _store_addresses(self) -> None:
         """Wait until the first member of each mesh knows all others, and store everybody's addresses."""
         for mesh, (first, *_) in self.meshes.items():
             names = set(self.meshes[mesh])
@@ -119,10 +90,6 @@ class Meshes:
     def all_reached(self, names: Iterable[str], seconds: float) -> None:
         """Wait until each of these nodes can ping every other one."""
         all_at_once(partial(self.reached, one, other, seconds) for one, other in permutations(names, 2))
-
-    def stream(self, one: str, address: str, interval: float = 0.5) -> Stream:
-        """`interval` is in seconds."""
-        return Stream(self.nodes[one].host, address, interval)
 
     def trace(self, one: str, address: str) -> list[str]:
         """The addresses of the hops on the way from `one` to an address, from `traceroute`. A hop that does not answer

@@ -1,30 +1,41 @@
 """Three hosts behind a home router and one outside, whose configuration sets no role.
 
 The hosts at home become clients by themselves. They still talk to each other directly, even while the router has no
-connection to the outside.
+connection to the outside. A host becomes a peer if it is needed as one, or if its user says so.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
 import pytest
 
-from scenarios.real.hosts import Process
+from scenarios.real.hosts import World
 from scenarios.real.nat import INSIDE
 from tests.daemons.natted import Nat
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.daemons.pings import Pings
+from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
 
 MESH = "home"
 MOVING = 80
 """pings that may be lost while the hosts become clients, of ten a second. They do not change all at once, so one of
 them may use another as its relay for a moment. WireGuard repeats a lost handshake after five seconds."""
+FORWARD = """
+table ip nat {{
+  chain in {{
+    type nat hook prerouting priority -100
+    iifname "eth0" tcp dport 51800 dnat to {0}
+    iifname "eth0" udp dport 51820 dnat to {0}
+  }}
+}}
+flush chain ip filter through
+"""
+"""The rules of a router that forwards both ports to one host."""
 
 
 class Home:
-    def __init__(self, world) -> None:  # type: ignore[no-untyped-def]
+    def __init__(self, world: World) -> None:
         backend = world.wireguard()
         self.nat = Nat(world, 1)
         hosts = [self.nat.host, world.host("c2"), world.host("c3")]
@@ -33,19 +44,15 @@ class Home:
         self.server, *self.inner = (
             Node(host, backend, role=None, publicEndpoint=None) for host in (world.host("server"), *hosts)
         )
-        for node in (self.server, *self.inner):
-            node.start()
+        all_at_once(node.start for node in (self.server, *self.inner))
         form_mesh([self.server, self.inner[0]], MESH)
         self.pings = [self.ping(self.server, self.inner[0]), self.ping(self.inner[0], self.server)]
         token = self.server.call("invite", mesh=MESH, uses=2)["token"]
         for node in self.inner[1:]:
             node.call("join-mesh", token=token)
 
-    def ping(self, one: Node, other: Node) -> tuple[Node, str, Process]:
-        """Ping `other` ten times a second until `lost` is called."""
-        log = f"{other.name}.log"
-        argv = ["ping", "-n", "-i0.1", other.address(MESH)]
-        return one, log, one.host.start(argv, log=one.host.folder / log)
+    def ping(self, one: Node, other: Node) -> Pings:
+        return Pings(one.host, other.address(MESH))
 
     def roles(self, node: Node) -> list[str]:
         members = node.members(MESH)
@@ -58,19 +65,6 @@ class Home:
         return one.members(MESH)[other.name]["path"] == "direct"
 
 
-def answered(ping: tuple[Node, str, Process]) -> set[int]:
-    node, log, _ = ping
-    return {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl", (node.host.folder / log).read_text())}
-
-
-def lost(ping: tuple[Node, str, Process]) -> int:
-    """How many pings were not answered, between the first and the last that were."""
-    ping[2].terminate()
-    ping[2].wait(10)
-    found = answered(ping)
-    return max(found) - min(found) + 1 - len(found)
-
-
 @pytest.fixture(scope="module")
 def home() -> Iterator[Home]:
     with make_world() as world:
@@ -81,9 +75,11 @@ def test_hosts_behind_the_router_become_clients_and_go_on_talking(home: Home) ->
     nodes = [home.server, *home.inner]
     wait_for("all agree", lambda: all(home.roles(node) == ["peer", *["client"] * 3] for node in nodes), 60)
     for ping in home.pings:
-        before = len(answered(ping))
-        wait_for("it goes on", lambda ping=ping, before=before: len(answered(ping)) > before + 10, 20)
-        assert lost(ping) < MOVING
+        ping.wait_for_answers()
+        ping.stop()
+        assert ping.lost() < MOVING + min(ping.answered())
+    members = home.server.members(MESH)
+    assert members["c1"]["role_reason"] == "others cannot dial it"
 
 
 def test_they_talk_directly_and_go_on_without_a_way_out(home: Home) -> None:
@@ -97,13 +93,14 @@ def test_they_talk_directly_and_go_on_without_a_way_out(home: Home) -> None:
     home.nat.router.run(["ip", "link", "set", "eth0", "up"])
     wait_for("the server is back", lambda: all(node.pings(home.server.address(MESH)) for node in home.inner), 90)
     wait_for("all is as before", lambda: home.roles(home.server) == ["peer", *["client"] * 3], 60)
-    assert lost(ping) < 10
+    ping.stop()
+    assert ping.lost() < 10 + min(ping.answered())
 
 
 def test_one_of_them_lets_a_phone_connect_to_it(home: Home) -> None:
     """In release 1, devices could connect to every host. So a host behind a router must still offer this."""
     one = home.inner[0]
-    one.cli("export", MESH, "--static", "phone", "--output", "phone.conf")
+    one.cli_in_process("export", MESH, "--static", "phone")
     wait_for("it is a peer for that", lambda: home.roles(home.server)[1] == "peer", 30)
     assert one.members(MESH)[one.name]["role_reason"] == "devices connect to it"
     wait_for("the others reach it", lambda: all(node.pings(one.address(MESH)) for node in home.inner[1:]), 60)
@@ -112,15 +109,29 @@ def test_one_of_them_lets_a_phone_connect_to_it(home: Home) -> None:
 def test_one_of_them_invites_others_in_its_network(home: Home) -> None:
     two = home.inner[1]
     assert home.roles(home.server)[2] == "client"
-    home.server.cli("admin", "add", MESH, two.name)
-    wait_for("it is an admin", lambda: two.cli("invite", MESH, check=False).returncode == 0, 30)
+    home.server.cli_in_process("admin", "add", MESH, two.name)
+    wait_for("it is an admin", lambda: two.cli_in_process("invite", MESH, check=False).exit_code == 0, 30)
     assert two.ask("invite", MESH, "--code")["code"].endswith(f"@{home.inner_address(two)}")
 
 
 def test_a_host_that_leads_to_other_meshes_is_a_peer(home: Home) -> None:
     three = home.inner[2]
     assert home.roles(home.server)[3] == "client"
-    file = three.host.folder / "node.yaml"
-    file.write_text(f"{file.read_text()}advertiseRoutes: true\n")
-    three.call("reload")
+    three.reconfigure(advertiseRoutes=True)
     wait_for("it is a peer", lambda: home.roles(home.server)[3] == "peer", 30)
+
+
+def test_a_user_whose_router_forwards_the_ports_can_choose_either_role(home: Home) -> None:
+    server, two = home.server, home.inner[1]
+    address = two.address(MESH)
+
+    def becomes(role: str) -> None:
+        wait_for(f"it is a {role}", lambda: home.roles(server)[2] == home.roles(two)[2] == role, 60)
+        wait_for("it is reached", lambda: server.pings(address), 20)
+
+    home.nat.router.run(["nft", "-f", "-"], input=FORWARD.format(home.inner_address(two)))
+    assert two.reconfigure(role="client")["restart"] == []
+    becomes("client")
+    assert two.reconfigure(role="peer")["restart"] == []
+    becomes("peer")
+    assert server.members(MESH)[two.name]["endpoints"] != []

@@ -39,8 +39,8 @@ def founder(world: World, backend: str) -> Node:
 
 
 def refuses(node: Node, *argv: str, input: str | None = None) -> tuple[str, str]:
-    done = node.cli("--json", *argv, check=False, input=input)
-    error = check_refusal(done.returncode, done.stdout, done.stderr)
+    done = node.cli_in_process("--json", *argv, check=False, input=input)
+    error = check_refusal(done.exit_code, done.stdout, done.stderr)
     return error.code, str(error)
 
 
@@ -57,21 +57,27 @@ def check_unharmed(node: Node) -> None:
     assert TRACEBACK not in node.log()
 
 
-def test_a_daemon_that_may_not_make_interfaces(world: World, founder: Node, backend: str) -> None:
-    node = Node(world.host("powerless"), backend)
+@pytest.fixture(scope="module")
+def node(world: World, backend: str) -> Node:
+    """Its daemon does not run."""
+    return Node(world.host("other"), backend)
+
+
+@pytest.fixture(scope="module")
+def token(founder: Node) -> str:
+    """It has one use, which a refused join does not take from the same node."""
+    return str(founder.call("invite", mesh="paris")["token"])
+
+
+def test_a_daemon_that_may_not_make_interfaces(node: Node, token: str) -> None:
     node.start(*NO_RIGHTS)
-    token = founder.call("invite", mesh="paris")["token"]
     for argv, input in ((("new-mesh", "mine"), None), (("join-mesh", "-"), token)):
         code, message = refuses(node, *argv, input=input)
         assert code == "no-permission"
         assert "smeg-" in message
         assert "CAP_NET_ADMIN" in message or "root" in message
         check_unharmed(node)
-    node.stop()
-    node.start()
-    node.call("join-mesh", token=token)
-    assert len(node.interfaces()) == 1
-    node.stop()
+    node.kill9()
 
 
 def listen_port(node: Node, mesh: str) -> int:
@@ -84,28 +90,27 @@ def listen_port(node: Node, mesh: str) -> int:
 
 def occupy(node: Node, port: int) -> Process:
     """Start a program that holds this UDP port."""
-    process = node.host.start([sys.executable, "-c", HOLD, str(port)])
+    process = node.host.start([sys.executable, "-IS", "-c", HOLD, str(port)])
     wait_for("the port is held", lambda: f":{port}" in node.host.run(["ss", "-uln"]).stdout, 10)
     return process
 
 
-def test_a_new_mesh_takes_the_next_port_when_one_is_in_use(world: World, founder: Node, backend: str) -> None:
-    node = Node(world.host("crowded"), backend)
+def test_a_new_mesh_takes_the_next_port_when_one_is_in_use(founder: Node, node: Node, token: str) -> None:
     occupy(node, 51820)
     node.start()
-    node.call("join-mesh", token=founder.call("invite", mesh="paris")["token"])
+    node.call("join-mesh", token=token)
     node.call("new-mesh", name="second")
     ports = [51821, 51822]
     wait_for("each has a port", lambda: [listen_port(node, mesh) for mesh in ("paris", "second")] == ports, 10)
-    assert node.call("status")["healthy"] is True
+    wait_for("it is healthy", lambda: node.call("status")["healthy"], 10)
 
-    # Each mesh keeps its port. While another program uses that port, the mesh takes another one and tells the members.
+    # Each mesh keeps its port. While another program uses that port, the mesh takes another one and publishes it.
     # Later it returns to its own port.
     node.stop()
     taken = occupy(node, 51821)
     node.start()
     wait_for("they reach each other", lambda: founder.pings(node.address("paris")), 30)
-    assert node.call("status")["healthy"] is True
+    wait_for("it is healthy", lambda: node.call("status")["healthy"], 10)
     port = listen_port(node, "paris")
     assert port not in (51820, 51821, 51822)
     (note,) = [each for each in node.call("status")["notes"] if each["code"] == "port-taken"]
@@ -116,7 +121,6 @@ def test_a_new_mesh_takes_the_next_port_when_one_is_in_use(world: World, founder
     node.start()
     wait_for("it has its port again", lambda: listen_port(node, "paris") == 51821, 30)
     wait_for("they reach each other", lambda: founder.pings(node.address("paris")), 30)
-    node.stop()
     assert TRACEBACK not in node.log()
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
+from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value, wait_until_all_alive
 
 MESH = "home"
 NO_UDP = """
@@ -38,8 +38,7 @@ def nodes() -> Iterator[list[Node]]:
     with make_world() as world:
         made = [Node(world.host(name), world.wireguard()) for name in ("cafe", "one", "two")]
         made[0].host.run(["nft", "-f", "-"], input=NO_UDP)
-        all_at_once(node.start for node in made)
-        form_mesh(made, MESH)
+        start_mesh(made, MESH)
         yield made
 
 
@@ -52,6 +51,11 @@ def paths_of(node: Node) -> set[str]:
     return {row["path"] for row in node.members(MESH).values()}
 
 
+def hint(node: Node, code: str) -> str:
+    """The hint of a note in `status`. Empty if there is no such note."""
+    return next((note["hint"] for note in node.call("status").get("notes", ()) if note["code"] == code), "")
+
+
 def is_direct(node: Node) -> bool:
     return paths_of(node) == {"self", "direct"}
 
@@ -61,8 +65,7 @@ def test_a_host_without_udp_reaches_everybody_by_tcp_until_udp_gets_through(node
     addresses = [node.address(MESH) for node in others]
     wait_for("it pings everybody", lambda: all(map(cafe.pings, addresses)), 60)
     wait_for_value("the paths", lambda: paths_of(cafe) - {"relay"}, {"self", "tcp"}, 10)
-    notes = {note["code"]: note for note in cafe.call("status")["notes"]}
-    assert "UDP port 51820 of" in notes["udp-blocked"]["hint"]
+    wait_for("a note names the port", lambda: "UDP port 51820 of" in hint(cafe, "udp-blocked"), 10)
     wait_for("all are healthy", lambda: all(node.call("status")["healthy"] for node in nodes), 10)
     unblock(cafe)
     wait_for("its tunnels are used again", lambda: is_direct(cafe), 60)
@@ -80,7 +83,7 @@ def test_a_firewall_that_drops_one_direction_while_tunnels_run_is_noticed(nodes:
     cafe.host.run(["nft", "flush", "chain", "inet", "blocked", "out" if chain == "in" else "in"])
     wait_for("others reach it", lambda: all(node.pings(addresses[cafe]) for node in others), 60)
     wait_for("it reaches them", lambda: all(cafe.pings(addresses[node]) for node in others), 20)
-    assert "tcp" in paths_of(cafe)
+    wait_for("it uses TCP", lambda: "tcp" in paths_of(cafe), 10)
     unblock(cafe)
     wait_for("it uses UDP again", lambda: "udp-blocked" not in str(cafe.call("status", mesh=None)), 60)
 
@@ -117,13 +120,12 @@ def packet_size(node: Node, other: Node) -> int:
 
 
 @pytest.fixture
-def pair() -> Iterator[list[Node]]:
-    """Two hosts without a third one that could be their relay."""
-    with make_world() as world:
-        made = [Node(world.host(name), world.wireguard()) for name in ("one", "two")]
-        all_at_once(node.start for node in made)
-        form_mesh(made, MESH)
-        yield made
+def pair(nodes: list[Node]) -> list[Node]:
+    """Two members without a third one that could be their relay."""
+    cafe, *others = nodes
+    cafe.call("leave-mesh", mesh=MESH)
+    wait_until_all_alive(others, MESH)
+    return others
 
 
 def test_large_packets_arrive_over_a_link_with_a_smaller_mtu_and_by_tcp_if_it_is_too_small(pair: list[Node]) -> None:
@@ -140,11 +142,11 @@ def test_large_packets_arrive_over_a_link_with_a_smaller_mtu_and_by_tcp_if_it_is
     set_mtu(pair, NARROW)
     wait_for("large packets arrive again", lambda: packet_arrives(one, two, LARGE), 60)
 
-    def said() -> set[tuple[str, str]]:
+    def reasons() -> set[tuple[str, str]]:
         rows = one.members(MESH)["two"], two.members(MESH)["one"]
         return {(row["path"], row.get("reason", "")) for row in rows}
 
-    wait_for("both ends say why", lambda: said() == {("tcp", "only small packets get through by UDP")}, 30)
+    wait_for("both ends say why", lambda: reasons() == {("tcp", "only small packets get through by UDP")}, 30)
     set_mtu(pair, WIDE)
     wait_for("their tunnel is used again", lambda: is_direct(one) and is_direct(two), 60)
     wait_for("large packets arrive", lambda: packet_arrives(one, two, LARGE), 10)

@@ -1,4 +1,5 @@
-"""A working daemon refuses requests that it cannot carry out. Each gets one clear error, and changes nothing."""
+"""A working daemon refuses requests that it cannot carry out. Each gets one clear error, and changes nothing. So does a
+second daemon that wants the same state folder or port."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ import pytest
 
 from smeg.documents.tokens import read_token
 from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import wait_for
+from tests.nodes import all_at_once, wait_for
 
 
 @pytest.fixture(scope="module")
@@ -70,19 +71,19 @@ def unharmed(daemons: tuple[Daemon, Daemon]) -> Iterator[None]:
 def test_a_wrong_request_of_the_founder_is_refused(
     daemons: tuple[Daemon, Daemon], argv: tuple[str, ...], code: str, words: str
 ) -> None:
-    said = daemons[0].refuses(*argv)
-    assert said.code == code
-    assert words in str(said)
+    error = daemons[0].refuses(*argv)
+    assert error.code == code
+    assert words in str(error)
 
 
 @pytest.mark.parametrize("argv", [("invite", "paris"), ("evict", "paris", "founder")])
-def test_a_member_that_is_no_admin_is_told_how_to_find_one(
+def test_a_member_that_is_no_admin_learns_how_to_find_one(
     daemons: tuple[Daemon, Daemon], argv: tuple[str, ...]
 ) -> None:
-    said = daemons[1].refuses(*argv)
-    assert said.code == "not-an-admin"
-    assert "paris" in said.message
-    assert "smeg-cli admin list paris" in said.hint
+    error = daemons[1].refuses(*argv)
+    assert error.code == "not-an-admin"
+    assert "paris" in error.message
+    assert "smeg-cli admin list paris" in error.hint
 
 
 def test_an_invitation_into_a_file_that_exists_or_cannot_be_made(
@@ -94,6 +95,31 @@ def test_an_invitation_into_a_file_that_exists_or_cannot_be_made(
     assert daemons[0].refuses("invite", "paris", "--output", str(tmp_path / "no" / "t")).code == "file-failed"
     assert daemons[0].refuses("invite", "london", "--output", str(tmp_path / "new")).code == "unknown-mesh"
     assert not (tmp_path / "new").exists()
+
+
+def test_a_second_daemon_on_the_same_state_names_the_first_and_harms_nothing(
+    daemons: tuple[Daemon, Daemon], tmp_path: Path
+) -> None:
+    running = daemons[1]
+    second = Daemon(tmp_path / "second", stateDir=str(running.state))
+    assert running.process is not None
+    before = sorted(running.state.rglob("*"))
+    message, hint = second.run()
+    assert f"pid {running.process.pid}" in message
+    assert str(running.state) in message
+    assert str(running.process.pid) in hint
+    assert sorted(running.state.rglob("*")) == before
+    assert not second.socket.exists()
+
+
+def test_a_gossip_port_in_use_is_named(daemons: tuple[Daemon, Daemon], tmp_path: Path) -> None:
+    running = daemons[1]
+    second = Daemon(tmp_path / "second", gossipAddress=running.address)
+    message, hint = second.run()
+    assert f"port 51800 at {running.address}" in message
+    assert "gossipPort" in hint
+    assert not second.socket.exists()
+    assert not (second.state / "lock").exists()
 
 
 def set_aside(daemon: Daemon) -> list[Path]:
@@ -110,11 +136,9 @@ def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     mesh = form_mesh("ours", founder, member)
     folder = founder.state / "meshes" / mesh
     keys = {name: (folder / name).read_bytes() for name in ("root.key", "admin.key")}
-    with founder.popen("leave-mesh", "ours") as process:
-        stdout, _ = process.communicate()
-    assert process.returncode == 0
+    left = founder.does("leave-mesh", "ours")
     kept = folder.with_name(f"{mesh}.left-1")
-    assert f'"keys": "{kept}"' in stdout
+    assert left["keys"] == str(kept)
     assert not folder.exists()
     assert {path.name for path in kept.iterdir()} == {"root.key", "admin.key", "mesh.json"}
     assert {name: (kept / name).read_bytes() for name in keys} == keys
@@ -122,12 +146,11 @@ def test_a_founder_that_leaves_keeps_its_keys_and_they_still_work(
     assert founder.refuses("members", "ours").code == "unknown-mesh"
 
     # Neither a restart nor joining again changes the kept keys. A member that gets the admin's key can invite.
-    assert founder.stop() == 0
-    founder.start()
-    assert member.stop() == 0
+    founder.kill9()
+    member.kill9()
     (member.state / "meshes" / mesh / "admin.key").write_bytes(keys["admin.key"])
     (member.state / "meshes" / mesh / "admin.key").chmod(0o600)
-    member.start()
+    all_at_once(daemon.start for daemon in daemons)
     assert member.meshes().keys() == {"paris", "ours"}
     wait_for("the mesh is back", lambda: member.meshes()["ours"]["state"] == "active", 10)
     token = member.invite("ours")

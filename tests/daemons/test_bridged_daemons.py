@@ -77,11 +77,6 @@ def annexes(host: Host, author: Host) -> dict[str, int]:
     return {annex.label: annex.counter for annex in replica.sorted_annexes(author.key) if annex.body}
 
 
-def forget_documents(host: Host) -> None:
-    for documents in host.disk._documents.values():
-        documents.clear()
-
-
 def test_a_member_that_joins_later_gets_the_routes() -> None:
     made = Chain("left", "right")
     assert made.settles()
@@ -159,7 +154,7 @@ def test_a_bridge_that_lost_its_database_keeps_or_withdraws_its_advertisements(b
     before = annexes(member, bridge)
     assert before
     bridge.crash()
-    forget_documents(bridge)
+    bridge.disk.corrupt()
     bridge.start(routes=BRIDGE if bridges_on else RoutePolicy())
     if bridges_on:
         made.world.run(20.0)

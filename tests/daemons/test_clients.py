@@ -11,16 +11,15 @@ import pytest
 
 from scenarios.real.hosts import World
 from scenarios.real.nat import GATEWAY, INSIDE
+from tests.daemons.captures import Captures
 from tests.daemons.natted import Nat
-from tests.daemons.test_ring_of_meshes import Watched
-from tests.nodes import PATIENCE, Node, all_at_once, make_world, wait_for
+from tests.daemons.pings import FEW, Pings
+from tests.nodes import PATIENCE, Node, all_at_once, make_world, wait_for, wait_for_value
 
 MESH = "oslo"
 MOVED = "192.168.7.3"
 SOON = 5.0
 """seconds from a failure until a client is reached again."""
-FEW = 5
-"""pings that a busy machine may drop, of ten a second."""
 
 
 class Clients:
@@ -34,8 +33,7 @@ class Clients:
         self.clients = [Node(nat.host, backend, role="client") for nat in self.nats]
         for node in self.peers:
             node.host.run(["sysctl", "-qw", "net.ipv6.conf.all.forwarding=1"])
-        for node in self.nodes:
-            node.start()
+        all_at_once(node.start for node in self.nodes)
         first, *others = self.peers
         first.call("new-mesh", name=MESH)
         tokens = [first.call("invite", mesh=MESH, uses=3, role=role)["token"] for role in ("peer", "client")]
@@ -54,8 +52,9 @@ class Clients:
         return one.host.run(argv, check=False).returncode == 0
 
     def relay(self, client: Node) -> Node:
-        row = client.members(MESH)[client.name]
-        return next(node for node in self.peers if node.name == row["via"][0]["name"])
+        wait_for("its record names a relay", lambda: bool(client.members(MESH)[client.name]["via"]), 20)
+        name = client.members(MESH)[client.name]["via"][0]["name"]
+        return next(node for node in self.peers if node.name == name)
 
     def until_all_ping(self, nodes: list[Node], seconds: float) -> None:
         all_at_once(
@@ -72,39 +71,33 @@ def mesh() -> Iterator[Clients]:
 
 def test_relays_pass_on_what_they_cannot_read_until_a_direct_path_is_found_and_no_ping_is_lost(mesh: Clients) -> None:
     one, two = mesh.clients
-    watched = Watched({node.name: node.host for node in mesh.peers})
-    log = one.host.folder / "ping.log"
-    pings = one.host.start(["ping", "-n", "-i0.1", mesh.addresses[two.name]], log=log)
-
-    def answered() -> set[int]:
-        return {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl", log.read_text())}
+    captures = Captures({node.name: node.host for node in mesh.peers})
+    pings = Pings(one.host, mesh.addresses[two.name])
 
     def path(node: Node, to: Node) -> str:
         return str(node.members(MESH)[to.name]["path"])
 
-    wait_for("the first ping is answered", lambda: bool(answered()), 5)
+    pings.wait_for_answers(1)
     wait_for("both send directly", lambda: (path(one, two), path(two, one)) == ("direct", "direct"), 40)
-    before = max(answered())
-    wait_for("it stays so", lambda: max(answered()) > before + 10, 20)
+    pings.wait_for_answers()
     # They agree on the key with messages that their relays pass on.
     wait_for("they have a preshared key", lambda: one.members(MESH)[two.name]["preshared_key"] != "none", 60)
-    pings.terminate()
-    pings.wait(10)
-    numbers = answered()
-    assert len(set(range(1, max(numbers) + 1)) - numbers) <= FEW
+    pings.stop()
+    assert pings.lost() <= FEW
     talked = {mesh.addresses[node.name] for node in mesh.clients}
     assert not [
-        seen for node in mesh.peers for seen in watched.seen(node.name) if {seen.source, seen.destination} == talked
+        seen for node in mesh.peers for seen in captures.seen(node.name) if {seen.source, seen.destination} == talked
     ]
 
 
 def test_a_client_has_a_tunnel_with_each_member_and_keeps_a_nat_open_for_its_relay_and_a_spare(mesh: Clients) -> None:
+    def planned(client: Node, field: str) -> dict[str, object]:
+        return {peer["name"]: peer[field] for peer in client.call("plan", mesh=MESH)["peers"]}
+
     for client in mesh.clients:
-        wait_for("its record names its relay", lambda client=client: bool(mesh.relay(client)), 10)  # type: ignore[misc]
-        peers = {peer["name"]: peer for peer in client.call("plan", mesh=MESH)["peers"]}
-        assert peers.keys() == mesh.addresses.keys() - {client.name}
-        assert all(peer["allowed_ips"] == [f"{mesh.addresses[name]}/128"] for name, peer in peers.items())
-        assert {node.name for node in mesh.peers} <= {name for name, peer in peers.items() if peer["keepalive"] == 25}
+        others = {name: [f"{address}/128"] for name, address in mesh.addresses.items() if name != client.name}
+        wait_for_value("the tunnels", partial(planned, client, "allowed_ips"), others, 10)
+        wait_for("it has keepalives", lambda: planned(client, "keepalive").items() >= {("p1", 25), ("p2", 25)}, 10)  # noqa: B023
 
 
 def test_a_client_listens_to_nobody_and_nobody_knows_where_to_dial_it(mesh: Clients) -> None:
@@ -119,11 +112,8 @@ def test_a_client_whose_nat_gets_another_address_is_reached_again_soon(mesh: Cli
     other = mesh.clients[1]
     mesh.until_all_ping([client, other, *mesh.peers], 20)
     nat.move()
-    took = max(
+    for node in (mesh.relay(client), other):
         wait_for(f"{node.name} pings {client.name}", partial(mesh.pings, node, client), SOON)
-        for node in (mesh.relay(client), other)
-    )
-    print(f"\nreached again {took:.1f} s after its NAT's address had changed")
     seen = mesh.relay(client).host.run(["wg", "show", "all", "endpoints"]).stdout
     assert nat.outside in seen
     mesh.until_all_ping(mesh.nodes, 10)
@@ -138,8 +128,7 @@ def test_a_client_that_gets_another_address_of_its_own_is_reached_again_soon(mes
     # When the kernel removes an address, it also removes its routes and the second address in the same network.
     client.host.run(["ip", "address", "replace", f"{MOVED}/24", "dev", "eth0"])
     client.host.run(["ip", "route", "replace", "default", "via", GATEWAY])
-    took = wait_for(f"{client.name} pings a peer", partial(mesh.pings, client, mesh.peers[0]), SOON)
-    print(f"\nreached again {took:.1f} s after its address had changed")
+    wait_for(f"{client.name} pings a peer", partial(mesh.pings, client, mesh.peers[0]), SOON)
     mesh.until_all_ping(mesh.nodes, 10)
 
 
@@ -152,12 +141,9 @@ def test_a_client_whose_relay_dies_is_reached_again_soon_at_its_address(mesh: Cl
     assert relay.daemon is not None
     mesh.world.run(["ip", "link", "set", f"host{relay.host.number}", "down"]).check_returncode()
     relay.daemon.kill9()
-    took = max(
-        wait_for(f"{node.name} pings {client.name}", partial(mesh.pings, node, client), SOON)
-        for node in living
-        if node is not client
-    )
-    print(f"\nreached again {took:.1f} s after its relay had died")
+    for node in living:
+        if node is not client:
+            wait_for(f"{node.name} pings {client.name}", partial(mesh.pings, node, client), SOON)
     mesh.until_all_ping(living, 10)
     assert client.address(MESH) == address
     wait_for("another peer carries it", lambda: mesh.relay(client) is not relay, 20)

@@ -18,8 +18,7 @@ def test_a_lost_database_comes_back_by_the_contacts_and_the_counter_goes_on_abov
     victim, other = made.hosts[3], made.hosts[0]
     before = core(other, "membership@", Membership).ledger.replica.clock()[NodeKey(victim.key)]
     victim.crash()
-    for documents in victim.disk._documents.values():
-        documents.clear()
+    victim.disk.corrupt()
     victim.start()
     assert made.run(10.0, lambda: bool(victim.dashboard.list_meshes()["meshes"]))
     assert made.run(20.0, lambda: len(victim.members("demo")) == 8)
@@ -36,8 +35,7 @@ def damaged(made: World, victims: Iterable[Host], contacts: bool) -> None:
     They start again when the others have noticed."""
     for victim in victims:
         victim.crash()
-        for documents in victim.disk._documents.values():
-            documents.clear()
+        victim.disk.corrupt()
         if not contacts:
             victim.disk._meshes = {key: replace(mesh, contacts=()) for key, mesh in victim.disk._meshes.items()}
     made.run(20.0)

@@ -8,9 +8,11 @@ tunnel to it, and sends all other traffic through this tunnel. `web` is a host o
 from __future__ import annotations
 
 import json
+import signal
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
+from subprocess import Popen
 from typing import Any
 
 import pytest
@@ -58,19 +60,24 @@ FAR_WANTS = {
 
 
 @dataclass
-class Places:
+class Hosts:
     near: Host
     gate: Host
     far: Host
     web: Host
     backend: str
+    _programs: dict[Host, Popen[bytes]] = field(default_factory=dict)
 
-    def set(self, host: Host, wants: dict[str, Any], then: str = "leave") -> str:
-        argv = [sys.executable, "-m", "tests.daemons.device_on_host", self.backend, then]
-        env = {"PYTHONPATH": str(ROOT)}
-        done = host.run(argv, input=json.dumps(wants), check=False, env=env, timeout=60)
-        assert done.returncode in ((-9, 137) if then == "leave" else (0,)), done.stderr
-        return done.stdout
+    def set(self, host: Host, wants: dict[str, Any]) -> None:
+        if host not in self._programs:
+            argv = ["env", f"PYTHONPATH={ROOT}", sys.executable, "-m", "tests.daemons.device_on_host", self.backend]
+            self._programs[host] = host.converse(argv)
+        program = self._programs[host]
+        assert program.stdin is not None
+        assert program.stdout is not None
+        program.stdin.write(f"{json.dumps(wants)}\n".encode())
+        program.stdin.flush()
+        assert int(program.stdout.readline()) == (0 if wants.get("end") else -signal.SIGKILL)
 
     def sent(self) -> int:
         """bytes that `near` has sent into its tunnel."""
@@ -86,14 +93,19 @@ def pings(host: Host, address: str) -> bool:
     return host.run(["ping", "-c1", "-i0.2", "-w1", address], check=False).returncode == 0
 
 
-def way(host: Host, *to: str) -> str:
+def ping_once(host: Host, address: str) -> None:
+    """Send exactly one ping, which has to be answered."""
+    host.run(["ping", "-c1", "-W20", address])
+
+
+def interface_to(host: Host, *to: str) -> str:
     """The interface through which packets to this destination leave the host."""
     words = ip(host, "route", "get", *to).split()
     return words[words.index("dev") + 1]
 
 
 @pytest.fixture(scope="module")
-def places(world: World) -> Places:
+def hosts(world: World) -> Hosts:
     near, gate, far, web = (world.host(name) for name in ("near", "gate", "far", "web"))
     for host in (gate, far):
         host.run(["sh", "-c", "echo 1 >/proc/sys/net/ipv6/conf/all/forwarding"])
@@ -106,49 +118,50 @@ def places(world: World) -> Places:
     # `web` can only answer through the exit. So an answer proves that the ping came through it.
     ip(web, "route", "add", OVERLAY, "via", str(far.address(6)))
     ip(web, "route", "add", "unreachable", f"{near.address(6)}/128", "metric", "1")
-    made = Places(near, gate, far, web, world.wireguard())
+    made = Hosts(near, gate, far, web, world.wireguard())
     made.set(far, FAR_WANTS)
     return made
 
 
-def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(places: Places) -> None:
-    near = places.near
-    places.set(near, near_wants(unmarked=["::/0"]))
-    assert way(near, WEB) == "smeg-test"
-    assert way(near, FAR) == "smeg-test"
-    assert way(near, FAR, "mark", hex(MARK)) == "eth0"
-    assert way(near, str(places.gate.address(6))) == "eth0", "the link is nearer than the default"
+def test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not(hosts: Hosts) -> None:
+    near = hosts.near
+    hosts.set(near, near_wants(unmarked=["::/0"]))
+    assert interface_to(near, WEB) == "smeg-test"
+    assert interface_to(near, FAR) == "smeg-test"
+    assert interface_to(near, FAR, "mark", hex(MARK)) == "eth0"
+    assert interface_to(near, str(hosts.gate.address(6))) == "eth0", "the link is nearer than the default"
     wait_for("somebody outside is pinged through the exit", lambda: pings(near, WEB), SOON)
-    before = places.sent()
+    before = hosts.sent()
     for _ in range(5):
-        assert pings(near, WEB)
-    assert places.sent() - before < 5 * 300, "each packet is sent once: nothing goes around"
+        ping_once(near, WEB)
+    assert hosts.sent() - before < 5 * 300, "each packet is sent once: nothing goes around"
 
 
-def test_a_way_through_the_mesh_is_no_way_to_its_members(places: Places) -> None:
+def test_a_route_through_the_mesh_does_not_make_a_member_reachable(hosts: Hosts) -> None:
     ask = (
-        "from smeg.model.device import Endpoint; from smeg.edges.system.underlay import local_addresses, reachable;"
+        "from smeg.documents.endpoints import Endpoint;"
+        " from smeg.edges.system.underlay import local_addresses, reachable;"
         f" print(reachable(Endpoint('{FAR}', 1)), '{NEAR_INSIDE}' in local_addresses())"
     )
     argv, env = [sys.executable, "-c", ask], {"PYTHONPATH": str(ROOT)}
-    assert places.near.run(argv, env=env).stdout.split() == ["True", "False"]
-    ip(places.near, "route", "del", "default")
-    assert way(places.near, FAR) == "smeg-test"
-    assert places.near.run(argv, env=env).stdout.split() == ["False", "False"]
-    ip(places.near, "route", "add", "default", "via", str(places.gate.address(6)))
+    assert hosts.near.run(argv, env=env).stdout.split() == ["True", "False"]
+    ip(hosts.near, "route", "del", "default")
+    assert interface_to(hosts.near, FAR) == "smeg-test"
+    assert hosts.near.run(argv, env=env).stdout.split() == ["False", "False"]
+    ip(hosts.near, "route", "add", "default", "via", str(hosts.gate.address(6)))
 
 
-def test_gossip_goes_beside_the_tunnel_in_both_directions(places: Places) -> None:
-    near = places.near
-    assert way(near, FAR, "ipproto", "tcp", "dport", str(GOSSIP_PORT)) == "eth0"
-    assert way(near, FAR, "ipproto", "tcp", "sport", str(GOSSIP_PORT)) == "eth0"
-    assert way(near, FAR, "ipproto", "tcp", "dport", "22") == "smeg-test"
+def test_gossip_goes_beside_the_tunnel_in_both_directions(hosts: Hosts) -> None:
+    near = hosts.near
+    assert interface_to(near, FAR, "ipproto", "tcp", "dport", str(GOSSIP_PORT)) == "eth0"
+    assert interface_to(near, FAR, "ipproto", "tcp", "sport", str(GOSSIP_PORT)) == "eth0"
+    assert interface_to(near, FAR, "ipproto", "tcp", "dport", "22") == "smeg-test"
     listen = (
         f"import socket; s = socket.create_server(('::', {GOSSIP_PORT}), family=socket.AF_INET6); print(flush=True);"
         " print(s.accept()[1][0], flush=True)"
     )
-    log = places.far.folder / "listener.log"
-    listener = places.far.start([sys.executable, "-c", listen], log=log)
+    log = hosts.far.folder / "listener.log"
+    listener = hosts.far.start([sys.executable, "-c", listen], log=log)
     wait_for("it listens", lambda: log.read_text().startswith("\n"), SOON)
     dial = f"import socket; socket.create_connection(('{FAR}', {GOSSIP_PORT}), 5)"
     near.run([sys.executable, "-c", dial])
@@ -156,71 +169,71 @@ def test_gossip_goes_beside_the_tunnel_in_both_directions(places: Places) -> Non
     assert log.read_text().split() == [str(near.address(6))]
 
 
-def test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it(places: Places) -> None:
-    near = places.near
-    places.set(near, near_wants(unmarked=[SITE]))
-    ip(places.far, "address", "replace", "2001:db8:7::8/128", "dev", "lo")
-    assert way(near, "2001:db8:7::8") == "smeg-test"
-    assert way(near, WEB) == "eth0"
-    assert way(near, FAR, "mark", hex(MARK)) == "eth0"
+def test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it(hosts: Hosts) -> None:
+    near = hosts.near
+    hosts.set(near, near_wants(unmarked=[SITE]))
+    ip(hosts.far, "address", "replace", "2001:db8:7::8/128", "dev", "lo")
+    assert interface_to(near, "2001:db8:7::8") == "smeg-test"
+    assert interface_to(near, WEB) == "eth0"
+    assert interface_to(near, FAR, "mark", hex(MARK)) == "eth0"
     wait_for("a host of the site answers", lambda: pings(near, "2001:db8:7::8"), SOON)
-    before = places.sent()
-    assert pings(near, "2001:db8:7::8")
-    assert places.sent() - before < 300
+    before = hosts.sent()
+    ping_once(near, "2001:db8:7::8")
+    assert hosts.sent() - before < 300
 
 
-def test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route(places: Places) -> None:
-    near = places.near
-    places.set(near, near_wants(unmarked=["::/0", "2001:db8:5:1::/64"]))
-    ip(near, "route", "add", "2001:db8:5::/48", "via", str(places.gate.address(6)))
-    assert way(near, "2001:db8:5:1::1") == "eth0"
+def test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route(hosts: Hosts) -> None:
+    near = hosts.near
+    hosts.set(near, near_wants(unmarked=["::/0", "2001:db8:5:1::/64"]))
+    ip(near, "route", "add", "2001:db8:5::/48", "via", str(hosts.gate.address(6)))
+    assert interface_to(near, "2001:db8:5:1::1") == "eth0"
     ip(near, "route", "del", "2001:db8:5::/48")
-    assert way(near, "2001:db8:5:1::1") == "smeg-test"
+    assert interface_to(near, "2001:db8:5:1::1") == "smeg-test"
 
 
-def test_packets_from_an_address_of_the_host_bypass_the_meshes(places: Places) -> None:
-    near, address = places.near, str(places.near.address(6))
-    places.set(near, near_wants(unmarked=["::/0", SITE]))
+def test_packets_from_an_address_of_the_host_bypass_the_meshes(hosts: Hosts) -> None:
+    near, address = hosts.near, str(hosts.near.address(6))
+    hosts.set(near, near_wants(unmarked=["::/0", SITE]))
     for there in (WEB, "2001:db8:7::8"):
-        assert way(near, there) == "smeg-test"
-        assert way(near, there, "from", address) == "eth0"
+        assert interface_to(near, there) == "smeg-test"
+        assert interface_to(near, there, "from", address) == "eth0"
     ip(near, "address", "add", "2001:db8:4::4/128", "dev", "lo")
-    assert way(near, WEB, "from", "2001:db8:4::4") == "smeg-test", "nobody has looked since"
-    places.set(near, near_wants(unmarked=["::/0", SITE]))
-    assert way(near, WEB, "from", "2001:db8:4::4") == "eth0"
+    assert interface_to(near, WEB, "from", "2001:db8:4::4") == "smeg-test", "the interface was not updated since"
+    hosts.set(near, near_wants(unmarked=["::/0", SITE]))
+    assert interface_to(near, WEB, "from", "2001:db8:4::4") == "eth0"
     # If the host has a rule of its own for this address, that rule counts. It may be for a second provider or another
     # VPN.
     ip(near, "route", "add", "default", "dev", "lo", "table", "77")
     ip(near, "rule", "add", "from", "2001:db8:4::4", "lookup", "77")
-    assert way(near, WEB, "from", "2001:db8:4::4") == "lo"
+    assert interface_to(near, WEB, "from", "2001:db8:4::4") == "lo"
     ip(near, "rule", "del", "from", "2001:db8:4::4", "lookup", "77")
 
 
-def test_packets_from_an_advertised_address_use_all_mesh_routes_but_the_default(places: Places) -> None:
-    near = places.near
+def test_packets_from_an_advertised_address_use_all_mesh_routes_but_the_default(hosts: Hosts) -> None:
+    near = hosts.near
     ip(near, "address", "replace", "2001:db8:4::4/128", "dev", "lo")
     wants = near_wants(unmarked=["::/0", SITE]) | {"behind": ["2001:db8:4::/48"]}
-    places.set(near, wants)
-    assert way(near, "2001:db8:7::8", "from", "2001:db8:4::4") == "smeg-test"
-    assert way(near, WEB, "from", "2001:db8:4::4") == "eth0"
-    assert way(near, "2001:db8:7::8", "from", str(near.address(6))) == "eth0"
-    assert way(near, WEB) == "smeg-test"
+    hosts.set(near, wants)
+    assert interface_to(near, "2001:db8:7::8", "from", "2001:db8:4::4") == "smeg-test"
+    assert interface_to(near, WEB, "from", "2001:db8:4::4") == "eth0"
+    assert interface_to(near, "2001:db8:7::8", "from", str(near.address(6))) == "eth0"
+    assert interface_to(near, WEB) == "smeg-test"
 
 
-def test_packets_forwarded_for_a_public_network_bypass_the_meshes(places: Places) -> None:
-    near = places.near
+def test_packets_forwarded_for_a_public_network_bypass_the_meshes(hosts: Hosts) -> None:
+    near = hosts.near
     for name, address in (("lan", "2001:db8:c::1/64"), ("containers", "fd00:c::1/64")):
         near.run(["ip", "link", "add", name, "type", "bridge"])
         near.run(["ip", "link", "set", name, "up"])
         ip(near, "address", "add", address, "dev", name, "nodad")
     wants = near_wants(unmarked=["::/0", SITE])
-    places.set(near, wants)
+    hosts.set(near, wants)
     for there in (WEB, "2001:db8:7::8"):
-        assert way(near, there, "from", "2001:db8:c::5", "iif", "lan") == "eth0", "members refuse what is from there"
-        assert way(near, there, "from", "fd00:c::5", "iif", "containers") == "smeg-test"
-    places.set(near, wants | {"behind": ["2001:db8:c::/48"]})
-    assert way(near, "2001:db8:7::8", "from", "2001:db8:c::5", "iif", "lan") == "smeg-test"
-    assert way(near, WEB, "from", "2001:db8:c::5", "iif", "lan") == "eth0"
+        assert interface_to(near, there, "from", "2001:db8:c::5", "iif", "lan") == "eth0", "members refuse that source"
+        assert interface_to(near, there, "from", "fd00:c::5", "iif", "containers") == "smeg-test"
+    hosts.set(near, wants | {"behind": ["2001:db8:c::/48"]})
+    assert interface_to(near, "2001:db8:7::8", "from", "2001:db8:c::5", "iif", "lan") == "smeg-test"
+    assert interface_to(near, WEB, "from", "2001:db8:c::5", "iif", "lan") == "eth0"
     for name in ("lan", "containers"):
         near.run(["ip", "link", "delete", name])
 
@@ -240,11 +253,11 @@ def filter_ignores_suppress_prefixlength() -> bool:
         return not pings(one, WEB)
 
 
-def test_a_reverse_path_filter_lets_the_tunnel_live(places: Places) -> None:
-    near = places.near
+def test_a_reverse_path_filter_lets_the_tunnel_live(hosts: Hosts) -> None:
+    near = hosts.near
     if near.run(["nft", "-f", "-"], input=REVERSE_PATH_FILTER, check=False).returncode != 0:
         pytest.skip("no nftables here")
-    places.set(near, near_wants(unmarked=["::/0", SITE]))
+    hosts.set(near, near_wants(unmarked=["::/0", SITE]))
     wait_for("the exit is pinged in the mesh", lambda: pings(near, FAR_INSIDE), SOON)
     try:
         if filter_ignores_suppress_prefixlength():
@@ -254,34 +267,33 @@ def test_a_reverse_path_filter_lets_the_tunnel_live(places: Places) -> None:
         near.run(["nft", "delete", "table", "inet", "strict"])
 
 
-def test_packets_from_the_own_address_go_by_their_own_routes(places: Places) -> None:
-    near = places.near
-    places.set(near, near_wants(own=[f"{WEB}/128"]))
-    assert way(near, WEB) == "eth0"
-    assert way(near, WEB, "from", NEAR_INSIDE) == "smeg-test"
+def test_packets_from_the_own_address_go_by_their_own_routes(hosts: Hosts) -> None:
+    near = hosts.near
+    hosts.set(near, near_wants(own=[f"{WEB}/128"]))
+    assert interface_to(near, WEB) == "eth0"
+    assert interface_to(near, WEB, "from", NEAR_INSIDE) == "smeg-test"
     argv = ["ping", "-c1", "-W1", "-I", NEAR_INSIDE, WEB]
     wait_for("it answers", lambda: near.run(argv, check=False).returncode == 0, SOON)
 
 
-def test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed(places: Places) -> None:
-    near = places.near
-    places.set(near, near_wants(unmarked=["::/0"], own=[SITE]))
+def test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed(hosts: Hosts) -> None:
+    near = hosts.near
+    hosts.set(near, near_wants(unmarked=["::/0"], own=[SITE]))
     assert "proto 83" in ip(near, "rule")
-    said = places.set(near, near_wants(own=[SITE]), "end")
-    assert said.split() == ["unmarked", "before:", "::/0"]
+    hosts.set(near, near_wants(own=[SITE]) | {"end": True, "adopted": ["::/0"]})
     assert "proto 83" not in ip(near, "rule")
     assert "proto 83" not in ip(near, "route", "show", "table", "all")
-    assert way(near, WEB) == "eth0"
+    assert interface_to(near, WEB) == "eth0"
 
 
 @pytest.mark.kernel
 @pytest.mark.timeout(600)
-def test_all_of_it_on_the_kernel_backend(places: Places) -> None:
-    if places.backend != "kernel":
+def test_all_of_it_on_the_kernel_backend(hosts: Hosts) -> None:
+    if hosts.backend != "kernel":
         pytest.skip("this kernel has no WireGuard")
     for holds in (
         test_a_default_route_leads_through_the_exit_and_what_carries_it_does_not,
-        test_a_way_through_the_mesh_is_no_way_to_its_members,
+        test_a_route_through_the_mesh_does_not_make_a_member_reachable,
         test_gossip_goes_beside_the_tunnel_in_both_directions,
         test_a_prefix_that_holds_the_exit_itself_takes_all_but_what_carries_it,
         test_the_hosts_own_routes_come_before_the_meshes_except_its_default_route,
@@ -291,4 +303,4 @@ def test_all_of_it_on_the_kernel_backend(places: Places) -> None:
         test_packets_from_the_own_address_go_by_their_own_routes,
         test_routes_and_rules_of_a_killed_daemon_are_adopted_and_then_removed,
     ):
-        holds(places)
+        holds(hosts)

@@ -9,7 +9,9 @@ from pathlib import Path
 import dns.resolver
 import dns.reversename
 import pytest
+from click.testing import CliRunner
 
+from smeg.cli.main import main
 from tests.loopback import Daemon, daemon_factory, form_mesh, fresh_address
 from tests.nodes import all_at_once, wait_for
 
@@ -28,10 +30,10 @@ def occupant() -> Iterator[socket.socket]:
 
 @pytest.fixture(scope="module")
 def nodes(occupant: socket.socket, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daemon]]:
-    """Two daemons, of which the first has a DNS server."""
+    """Two daemons, of which the first has a DNS server, and a name that is not ASCII."""
     folder, (address, port) = tmp_path_factory.mktemp("d"), occupant.getsockname()
     with daemon_factory() as make:
-        made = [make(folder / "one", dnsAddress=address, dnsPort=port), make(folder / "two")]
+        made = [make(folder / "one", name="Zürich", dnsAddress=address, dnsPort=port), make(folder / "two")]
         all_at_once(node.start for node in made)
         form_mesh(MESH, *made)
         wait_for("they know each other", lambda: all(len(node.members(MESH)) == 2 for node in made), 20)
@@ -92,3 +94,17 @@ def test_the_alias_and_the_services_of_another_node_are_answered(
         resolver.resolve(f"www.{MESH}.smeg", "A")
     two.does("put-alias", MESH, "")
     wait_for("the alias is gone", lambda: addresses(resolver, f"www.{MESH}.smeg") == [], 20)
+
+
+def test_meshes_nodes_and_aliases_have_names_in_any_script(nodes: list[Daemon]) -> None:
+    one, two = nodes
+    form_mesh("Москва", one, two)
+    wait_for("both are members", lambda: len(one.members("москва")) == 2, 20)
+    assert set(one.members("москва")) == {"xn--zrich-kva", "two"}
+    one.does("put-alias", "Москва", "Küche")
+    assert one.ask("why", destination="ZÜRICH")["reached"]
+    shown = CliRunner().invoke(main, ["--socket", str(one.socket), "members", "москва"]).stdout
+    assert "zürich" in shown
+    assert "xn--" not in shown
+    wait_for("the alias is known", lambda: two.members("москва")["xn--zrich-kva"]["alias"] == "xn--kche-0ra", 20)
+    assert two.ask("why", destination="küche")["reached"]

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 INPUT = "type filter hook input priority 0; policy"
@@ -46,8 +46,7 @@ def nodes() -> Iterator[tuple[Node, Node]]:
     with make_world() as world:
         backend = world.wireguard()
         one, other = (Node(world.host(name), backend) for name in ("one", "other"))
-        all_at_once(node.start for node in (one, other))
-        form_mesh([one, other], MESH)
+        start_mesh([one, other], MESH)
         wait_for("the tunnel works", lambda: other.pings(one.address(MESH)), 30)
         yield one, other
 
@@ -73,8 +72,8 @@ def load(node: Node, rules: str) -> None:
 
 def complaints(node: Node) -> list[str]:
     """The commands with which `doctor` would open the firewall."""
-    said = json.loads(node.cli("--json", "doctor", "--config", "node.yaml", check=False).stdout)
-    rows = [row for row in said["checks"] if row["check"] == "firewall"]
+    answer = json.loads(node.cli("--json", "doctor", "--config", "node.yaml", check=False).stdout)
+    rows = [row for row in answer["checks"] if row["check"] == "firewall"]
     assert rows
     return [row["hint"].split("`")[1] for row in rows if row["state"] != "good"]
 

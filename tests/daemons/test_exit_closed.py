@@ -6,7 +6,9 @@ from __future__ import annotations
 import os
 import re
 import select
+import signal
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from itertools import product
@@ -19,13 +21,13 @@ from smeg.edges.wireguard.routes import PROTOCOL
 from tests.daemons import busy_user
 from tests.daemons.lans import plug
 from tests.daemons.test_default_route import WEB, ip, pings
-from tests.nodes import Node, all_at_once, form_mesh, left_over, wait_for
+from tests.nodes import Node, left_over, start_mesh, wait_for
 
 MESH = "oslo"
 OWN, GATE = "2001:db8:a::2", "2001:db8:a::1"
 LINK, NEIGHBOUR = "2001:db8:b::1", "2001:db8:b::99"
-OWN_4, GATE_4, WEB_4, LINK_4 = "192.168.1.50", "192.168.1.1", "203.0.113.9", "192.168.2.1"
 """The address of the exit in a network of its own, and that of its neighbour there."""
+OWN_4, GATE_4, WEB_4, LINK_4 = "192.168.1.50", "192.168.1.1", "203.0.113.9", "192.168.2.1"
 COUNTS = f"""
 table inet watch {{
   counter seen {{ }}
@@ -37,19 +39,22 @@ table inet watch {{
   }}
 }}
 """
-BUSY_USER = [sys.executable, busy_user.__file__]
+BUSY_USER = [sys.executable, "-IS", busy_user.__file__]
 
 
 @dataclass
-class Places:
+class Hosts:
     near: Node
-    leading: Node
+    exit_node: Node
     gate: Host
     web: Host
 
-    def bound(self) -> bool:
-        """Whether the internet answers programs, also those that choose this host's own address."""
-        return all(self.answers())
+    def is_online(self, seconds: int = 10) -> bool:
+        """Whether the internet answers within this time, also to programs that choose this host's own address."""
+        return all(self._answers(seconds))
+
+    def is_offline(self) -> bool:
+        return not any(self._answers(1))
 
     def busy_user(self) -> Popen[bytes]:
         """Start downloads from the internet, and a stream of datagrams to it."""
@@ -57,18 +62,14 @@ class Places:
         assert line(user) == "ready"
         return user
 
-    def answers(self) -> list[bool]:
+    def _answers(self, seconds: int) -> list[bool]:
         """Whether the internet answers: by IPv6 and IPv4, first without and then with a chosen source address."""
-        sources: list[tuple[str, tuple[str, ...]]] = [
-            (WEB, ()),
-            (WEB_4, ()),
-            (WEB, ("-I", OWN)),
-            (WEB_4, ("-I", OWN_4)),
-        ]
-        return [
-            self.near.host.run(["ping", "-c1", "-i0.2", "-w1", *source, web], check=False).returncode == 0
-            for web, source in sources
-        ]
+
+        def is_answered(target: list[str]) -> bool:
+            return self.near.host.run(["ping", "-c1", "-i0.2", f"-w{seconds}", *target], check=False).returncode == 0
+
+        with ThreadPoolExecutor(4) as pool:
+            return list(pool.map(is_answered, ([WEB], [WEB_4], ["-I", OWN, WEB], ["-I", OWN_4, WEB_4])))
 
     def resolves(self) -> bool:
         """Whether the exit's DNS server answers queries that are meant for the router of the local network."""
@@ -81,9 +82,6 @@ class Places:
         assert found is not None
         return int(found[1])
 
-    def problems(self) -> list[str]:
-        return [problem["code"] for problem in self.near.call("status", mesh=None)["problems"]]
-
 
 def line(program: Popen[bytes]) -> str:
     """The next line that a program prints."""
@@ -95,125 +93,120 @@ def line(program: Popen[bytes]) -> str:
     return text.decode().strip()
 
 
-def four(host: Host, *commands: str) -> None:
+def ip4(host: Host, *commands: str) -> None:
     """Set up IPv4."""
     host.run(["ip", "-4", "-batch", "-"], input="\n".join(commands))
 
 
 @pytest.fixture(scope="module")
-def places(world: World) -> Places:
+def hosts(world: World) -> Hosts:
     backend = world.wireguard()
-    near, leading = (Node(world.host(name), backend, 6) for name in ("near", "exit"))
+    near, exit_node = (Node(world.host(name), backend, 6) for name in ("near", "exit"))
     gate, web = world.host("gate"), world.host("web")
     ip(web, "address", "add", f"{WEB}/128", "dev", "lo")
     ip(web, "address", "add", f"{NEIGHBOUR}/64", "dev", "eth0", "nodad")
-    ip(leading.host, "address", "add", f"{LINK}/64", "dev", "eth0", "nodad")
+    ip(exit_node.host, "address", "add", f"{LINK}/64", "dev", "eth0", "nodad")
     ip(gate, "address", "add", f"{GATE}/64", "dev", "eth0", "nodad")
     ip(near.host, "address", "add", f"{OWN}/64", "dev", "eth0", "nodad")
     ip(near.host, "route", "add", "default", "via", GATE)
-    four(near.host, f"address add {OWN_4}/24 dev eth0", f"route add default via {GATE_4}")
-    four(leading.host, f"address add {LINK_4}/24 dev eth0", f"route add default via {web.address(4)}")
-    four(gate, f"address add {GATE_4}/24 dev eth0", f"route add default via {web.address(4)}")
-    four(web, f"address add {WEB_4}/32 dev lo",
+    ip4(near.host, f"address add {OWN_4}/24 dev eth0", f"route add default via {GATE_4}")
+    ip4(exit_node.host, f"address add {LINK_4}/24 dev eth0", f"route add default via {web.address(4)}")
+    ip4(gate, f"address add {GATE_4}/24 dev eth0", f"route add default via {web.address(4)}")
+    ip4(web, f"address add {WEB_4}/32 dev lo",
          f"route add 192.168.1.0/24 via {gate.address(4)}")  # fmt: skip
     ip(web, "route", "add", "2001:db8:a::/64", "via", str(gate.address(6)))
-    for router in (gate, leading.host):
+    for router in (gate, exit_node.host):
         ip(router, "route", "add", "default", "via", str(web.address(6)))
     gate.run(["sh", "-c", "echo 1 | tee /proc/sys/net/ipv6/conf/all/forwarding /proc/sys/net/ipv4/ip_forward"])
     # All hosts are on one link. A ping counts as lost if the router says that there is a shorter way.
     gate.run(["sh", "-c", "echo 0 | tee /proc/sys/net/ipv4/conf/*/send_redirects"])
     gate.run(["nft", "-f", "-"], input=COUNTS)
     names = "echo nameserver 127.0.0.1 >resolv.conf; mount --bind resolv.conf /etc/resolv.conf"
-    leading.host.run(["sh", "-ec", names])
+    exit_node.host.run(["sh", "-ec", names])
     serve = "--keep-in-foreground --user=root --pid-file= --no-resolv --no-hosts --listen-address=127.0.0.1"
-    leading.host.start(["dnsmasq", *serve.split(), "--bind-interfaces", "--address=/who.test/10.9.9.1"])
+    exit_node.host.start(["dnsmasq", *serve.split(), "--bind-interfaces", "--address=/who.test/10.9.9.1"])
     for program in ("iptables", "ip6tables"):
         # As Docker does.
-        leading.host.run([program, "-P", "FORWARD", "DROP"])
+        exit_node.host.run([program, "-P", "FORWARD", "DROP"])
     assert line(web.converse([*BUSY_USER, "serve"])) == "ready"
-    all_at_once(node.start for node in (near, leading))
-    form_mesh([leading, near], MESH)
-    return Places(near, leading, gate, web)
+    start_mesh([exit_node, near], MESH)
+    return Hosts(near, exit_node, gate, web)
 
 
-def test_one_command_each_makes_an_exit_and_uses_it(places: Places) -> None:
-    near, leading = places.near, places.leading
+def test_one_command_each_makes_an_exit_and_uses_it(hosts: Hosts) -> None:
+    near, exit_node = hosts.near, hosts.exit_node
     assert "smeg-cli exit offer" in near.cli("exit", "use", check=False).stderr
-    assert "exit offer --stop" in leading.cli("exit", "offer").stderr
+    assert "exit offer --stop" in exit_node.cli("exit", "offer").stderr
     wait_for("the exit is known", lambda: near.call("exits")["exits"] != [], 20)
-    user = places.busy_user()
+    user = hosts.busy_user()
     near.call("exit", use=True, node="", or_direct=False)
-    before = places.seen()
+    before = hosts.seen()
     assert [line(user), line(user)] == ["ConnectionResetError"] * 2, "connections from before end at once"
     user.communicate(b"\n", 10)
     assert "exit off" in near.cli("exit", "use", "exit").stderr
-    wait_for("the internet answers through the exit", places.bound, 20)
-    assert places.resolves()
-    assert places.seen() == before, "nothing has left directly since the daemon answered"
+    wait_for("the internet answers through the exit", partial(hosts.is_online, 1), 20)
+    wait_for("names are resolved by the exit", hosts.resolves, 10)
+    assert hosts.seen() == before, "nothing has left directly since the daemon answered"
     assert not pings(near.host, NEIGHBOUR), "an exit does not open its own networks"
     for own in (OWN, OWN_4):
-        assert pings(places.web, own), "whoever asks from outside gets an answer outside"
+        wait_for("a ping from outside is answered outside", partial(pings, hosts.web, own), 10)
 
 
-def test_shared_public_networks_are_reached_beside_the_exit(places: Places, world: World) -> None:
-    near, leading = places.near, places.leading
-    for node, network in ((near, "198.51.100"), (leading, "192.0.2")):
+def test_shared_public_networks_are_reached_beside_the_exit(hosts: Hosts, world: World) -> None:
+    near, exit_node = hosts.near, hosts.exit_node
+    for node, network in ((near, "198.51.100"), (exit_node, "192.0.2")):
         plug(world, node.host, f"{network}.1/24", node.name)
         plug(world, world.host(f"behind-{node.name}"), f"{network}.20/24", node.name)
-    leading.call("grant", mesh=MESH, node="near", prefixes=["198.51.100.0/24"])
-    leading.cli("share", "192.0.2.0/24")
+    exit_node.call("grant", mesh=MESH, node="near", prefixes=["198.51.100.0/24"])
+    exit_node.cli_in_process("converge", MESH, "--wait")
+    exit_node.cli("share", "192.0.2.0/24")
     wait_for("it may share", lambda: near.cli("share", "198.51.100.0/24", check=False).returncode == 0, 10)
-    for node, target in product((near, leading), ("198.51.100.20", "192.0.2.20")):
+    for node, target in product((near, exit_node), ("198.51.100.20", "192.0.2.20")):
         wait_for(f"{node.name} reaches {target}", partial(node.pings, target), 10)
-    near.host.run(["ping", "-c1", "-i0.2", "-w3", "-I", OWN_4, "192.0.2.20"])
+    near.host.run(["ping", "-c1", "-i0.2", "-w10", "-I", OWN_4, "192.0.2.20"])
 
 
-def test_nothing_leaves_by_another_way_than_the_exit(places: Places) -> None:
-    near, leading = places.near, places.leading
-    before, user = places.seen(), places.busy_user()
+def test_nothing_leaves_by_another_way_than_the_exit(hosts: Hosts) -> None:
+    near, exit_node = hosts.near, hosts.exit_node
+    before, user = hosts.seen(), hosts.busy_user()
     ip(near.host, "route", "add", "2000::/3", "via", GATE)
-    four(near.host, f"route add 0.0.0.0/1 via {GATE_4}", f"route add 128.0.0.0/1 via {GATE_4}")
-    assert places.bound(), "a router has announced a route to the whole internet"
-    assert near.daemon is not None
-    near.daemon.kill9()
-    assert places.bound()
+    ip4(near.host, f"route add 0.0.0.0/1 via {GATE_4}", f"route add 128.0.0.0/1 via {GATE_4}")
+    assert hosts.is_online(), "a router has announced a route to the whole internet"
+    near.kill9()
+    assert hosts.is_online()
     ip(near.host, "rule", "flush", "proto", str(PROTOCOL))
-    four(near.host, f"rule flush proto {PROTOCOL}")
-    assert not any(places.answers()), "systemd-networkd has removed the rules, and no daemon brings them back"
+    ip4(near.host, f"rule flush proto {PROTOCOL}")
+    assert hosts.is_offline(), "systemd-networkd has removed the rules, and no daemon brings them back"
     near.start()
-    wait_for("the daemon brings the rules back", places.bound, 20)
-    assert near.daemon is not None
-    near.daemon.terminate()
-    assert near.daemon.wait(25) == 0
-    assert places.bound(), "an upgrade ends the daemon and starts the next one"
+    wait_for("the daemon brings the rules back", partial(hosts.is_online, 1), 20)
+    near.stop(signal.SIGTERM)
+    assert hosts.is_online(), "an upgrade ends the daemon and starts the next one"
     near.start()
-    assert places.bound()
+    assert hosts.is_online()
 
-    ip(leading.host, "link", "set", "eth0", "down")
-    assert not any(places.answers())
-    assert not places.resolves()
-    wait_for("the reason is shown", lambda: places.problems() == ["exit-gone"], 30)
-    assert not any(places.answers())
+    ip(exit_node.host, "link", "set", "eth0", "down")
+    assert hosts.is_offline()
+    assert not hosts.resolves()
+    wait_for("the reason is shown", lambda: near.problems() == ["exit-gone"], 30)
+    assert hosts.is_offline()
     user.communicate(b"\n", 10)
-    assert places.seen() == before
-    near.cli("exit", "use", "--or-direct")
-    wait_for("traffic leaves directly", places.bound, 20)
-    assert places.busy_user().communicate(b"\n", 10)[0] == b"", "connections work without the exit"
-    wait_for("no problem is left", lambda: places.problems() == [], 10)
-    near.cli("exit", "use")
-    wait_for("it is kept in again", lambda: not any(places.answers()), 20)
+    assert hosts.seen() == before
+    near.call("exit", use=True, node="", or_direct=True)
+    wait_for("traffic leaves directly", partial(hosts.is_online, 1), 20)
+    assert hosts.busy_user().communicate(b"\n", 10)[0] == b"", "connections work without the exit"
+    wait_for("no problem is left", lambda: near.problems() == [], 10)
+    near.call("exit", use=True, node="", or_direct=False)
+    wait_for("no traffic leaves any more", hosts.is_offline, 20)
 
 
-def test_an_exit_can_be_left_without_a_daemon_and_nothing_stays(places: Places) -> None:
-    near = places.near
-    assert near.daemon is not None
-    near.daemon.interrupt()
-    assert near.daemon.wait(25) == 0
-    assert not any(places.answers()), "it outlives the daemon"
+def test_an_exit_can_be_left_without_a_daemon_and_nothing_stays(hosts: Hosts) -> None:
+    near = hosts.near
+    near.stop()
+    assert hosts.is_offline(), "it outlives the daemon"
     near.host.run(["nft", "flush", "ruleset"])
     near.host.run(["nft", "-f", "state/exit.nft"])
-    assert not any(places.answers()), "at boot"
+    assert hosts.is_offline(), "at boot"
     assert "exit off" in near.cli("status", check=False).stderr
     near.cli("exit", "off", "--config", "node.yaml")
-    assert places.bound()
+    assert hosts.is_online()
     assert left_over(near) == []

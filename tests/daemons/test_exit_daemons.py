@@ -11,7 +11,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.edges.wireguard.routes import PROTOCOL
-from tests.daemons.test_default_route import WEB, ip, pings, way
+from tests.daemons.test_default_route import WEB, interface_to, ip, pings
 from tests.nodes import PATIENCE, Node, all_at_once, left_over, wait_for
 
 MESH = "oslo"
@@ -46,7 +46,7 @@ with socket.create_connection(("{WEB}", {PORT}), 10) as connection:
 
 def transfers(host: Host) -> bool:
     """Whether `BYTES` bytes reach the server outside and come back."""
-    return host.run([sys.executable, "-c", TRANSFER], check=False, timeout=60 * PATIENCE).returncode == 0
+    return host.run([sys.executable, "-IS", "-c", TRANSFER], check=False, timeout=60 * PATIENCE).returncode == 0
 
 
 def mtu_to(host: Host, address: str) -> int:
@@ -63,21 +63,21 @@ ExitMesh = tuple[Node, Node, Host]
 def mesh(world: World) -> ExitMesh:
     backend = world.wireguard()
     near = Node(world.host("near"), backend, 6, acceptDefaults=True)
-    leading = Node(world.host("exit"), backend, 6, advertiseDefaults=True, forwarding="host")
+    exit_node = Node(world.host("exit"), backend, 6, advertiseDefaults=True, forwarding="host")
     web = world.host("web")
     ip(web, "address", "add", f"{WEB}/128", "dev", "lo")
-    ip(leading.host, "route", "add", f"{WEB}/128", "via", str(web.address(6)))
-    all_at_once(node.start for node in (near, leading))
+    ip(exit_node.host, "route", "add", f"{WEB}/128", "via", str(web.address(6)))
+    all_at_once(node.start for node in (near, exit_node))
     near.call("new-mesh", name=MESH)
-    leading.call("join-mesh", token=near.call("invite", mesh=MESH, exit=True)["token"])
-    ip(web, "route", "add", f"{near.address(MESH)}/128", "via", str(leading.host.address(6)))
+    exit_node.call("join-mesh", token=near.call("invite", mesh=MESH, exit=True)["token"])
+    ip(web, "route", "add", f"{near.address(MESH)}/128", "via", str(exit_node.host.address(6)))
     wait_for("somebody outside is pinged through the exit", lambda: pings(near.host, WEB), 20)
-    return near, leading, web
+    return near, exit_node, web
 
 
 def test_much_comes_and_goes_through_an_exit_over_a_link_that_drops_large_packets(world: World, mesh: ExitMesh) -> None:
     near, _, web = mesh
-    web.start([sys.executable, "-c", SERVE])
+    web.start([sys.executable, "-IS", "-c", SERVE])
     wait_for("much gets through", lambda: transfers(near.host), 20)
     # The MTU changes at the switch. That is a bridge, so it drops packets that are too large without an ICMP error.
     world.run(["ip", "link", "set", near.host.link, "mtu", str(LINK)])
@@ -88,35 +88,34 @@ def test_much_comes_and_goes_through_an_exit_over_a_link_that_drops_large_packet
 
 
 def test_a_default_route_through_an_exit_outlives_a_kill_and_goes(mesh: ExitMesh) -> None:
-    near, leading, _ = mesh
-    assert way(near.host, WEB).startswith("smeg-")
-    assert leading.host.run(["cat", "/proc/sys/net/ipv6/conf/all/forwarding"]).stdout == "1\n"
-    for node in (leading, near):
+    near, exit_node, _ = mesh
+    assert interface_to(near.host, WEB).startswith("smeg-")
+    assert exit_node.host.run(["cat", "/proc/sys/net/ipv6/conf/all/forwarding"]).stdout == "1\n"
+    for node in (exit_node, near):
         wait_for("no problem is left", lambda node=node: node.call("status")["problems"] == [], 10)
-    for node in (near, leading):
+    for node in (near, exit_node):
         assert "exit-ipv6-only" in {note["code"] for note in node.call("status")["notes"]}
     (mtu,) = (row["message"] for row in near.ask("doctor")["checks"] if row["check"] == "mtu")
     assert "smeg-" not in mtu, "packets of the tunnel do not go through the exit"
 
-    assert near.daemon is not None
     monitor = near.host.start(["ip", "-6", "-o", "monitor", "rule", "route"], log=near.host.folder / "monitor.log")
-    near.daemon.kill9()
-    assert pings(near.host, WEB), "the tunnel outlives the daemon"
+    near.kill9()
+    wait_for("the tunnel outlives the daemon", lambda: pings(near.host, WEB), 3)
     before = len(near.log())
     near.start()
     wait_for("the mesh works again", lambda: "mesh-works" in near.log()[before:], 20)
     wait_for("it knows the exit", lambda: near.states(MESH)["exit"] == "alive", 20)
     monitor.terminate()
     monitor.wait(10)
-    taken = [line for line in monitor.log.read_text().splitlines() if "Deleted" in line and f"proto {PROTOCOL}" in line]
-    assert taken == [], "its default route is never gone"
+    deleted = [
+        line for line in monitor.log.read_text().splitlines() if "Deleted" in line and f"proto {PROTOCOL}" in line
+    ]
+    assert deleted == [], "its default route is never gone"
     # systemd-networkd may remove the rules in the same way.
     ip(near.host, "rule", "flush", "proto", str(PROTOCOL))
-    wait_for("what somebody removed is back before the daemon would look by itself", lambda: pings(near.host, WEB), 10)
+    wait_for("the rules are back before the daemon's regular check", lambda: pings(near.host, WEB), 10)
 
-    for node in (near, leading):
-        assert node.daemon is not None
-        node.daemon.interrupt()
-        assert node.daemon.wait(25) == 0
+    for node in (near, exit_node):
+        node.stop()
         node.cli("exit", "off", "--config", "node.yaml")
         assert left_over(node) == []

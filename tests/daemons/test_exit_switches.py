@@ -4,32 +4,36 @@ from __future__ import annotations
 
 from functools import partial
 
+import pytest
+
 from scenarios.real.hosts import World
-from tests.nodes import Node, all_at_once, form_mesh
+from tests.nodes import Node, all_at_once, start_mesh
 
 
 def tables(node: Node) -> str:
     return str(node.host.run(["nft", "list", "tables"]).stdout)
 
 
-def test_an_offer_holds_at_once_while_the_interface_of_a_former_key_exists(world: World) -> None:
-    node = Node(world.host("rekeyed"), world.wireguard())
-    node.start()
-    form_mesh([node], "home")
+@pytest.fixture(scope="module")
+def node(world: World) -> Node:
+    made = Node(world.host("one"), world.wireguard())
+    start_mesh([made], "home")
+    return made
+
+
+def test_an_offer_holds_at_once_while_the_interface_of_a_former_key_exists(node: Node) -> None:
     node.cli("rotate-key", "home")
     node.cli("exit", "offer")
     assert len(node.interfaces()) == 2
     assert "masquerade" in node.host.run(["nft", "list", "ruleset"]).stdout
+    node.call("exit", offer=False)
 
 
-def test_simultaneous_commands_are_all_answered_and_leave_one_actor(world: World) -> None:
-    node = Node(world.host("hurried"), world.wireguard())
-    node.start()
-    form_mesh([node], "home")
+def test_simultaneous_commands_are_all_answered_and_leave_one_actor(node: Node) -> None:
     all_at_once(partial(node.call, "exit", use=True, node="", or_direct=number % 3 == 0) for number in range(8))
     node.call("exit", use=False)
     assert "smeg-exit" not in tables(node)
     # A second actor would notice this change, and load its table again.
     node.host.run(["nft", "add", "table", "inet", "other"])
-    node.cli("exit", "offer")
+    node.call("exit", offer=True)
     assert "smeg-exit" not in tables(node)

@@ -62,9 +62,9 @@ def packages_from(release: str, folder: Path) -> list[str]:
     mirrors = apt_get(folder, "indextargets", "--format=$(SITE)", "Label: Debian", "Created-By: Packages")
     mirror, _, _ = mirrors.partition("\n")
     (folder / "sources.list").write_text(f"deb {mirror} {release} main\n")
-    places = {"Etc::SourceList": folder / "sources.list", "Etc::SourceParts": "/dev/null"}
-    places |= {"State": folder, "State::Status": "/var/lib/dpkg/status", "Cache": folder}
-    options = [f"-oDir::{name}={place}" for name, place in places.items()]
+    folders = {"Etc::SourceList": folder / "sources.list", "Etc::SourceParts": "/dev/null"}
+    folders |= {"State": folder, "State::Status": "/var/lib/dpkg/status", "Cache": folder}
+    options = [f"-oDir::{name}={path}" for name, path in folders.items()]
     apt_get(folder, *options, "-oAcquire::Languages=none", "update")
     return options
 
@@ -89,10 +89,10 @@ done"""
         10,
     )
     host.start(["/usr/sbin/firewalld", "--nofork", "--nopid"], env=SYSTEM)
-    wait_for("firewalld runs", lambda: asked(host, "--state") == "running", 20)
+    wait_for("firewalld runs", lambda: firewall_cmd(host, "--state") == "running", 20)
 
 
-def asked(host: Host, *argv: str) -> str:
+def firewall_cmd(host: Host, *argv: str) -> str:
     return host.run(["firewall-cmd", *argv], check=False, env=SYSTEM).stdout.strip()
 
 
@@ -103,9 +103,9 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         x, y = clients = [Node(world.host(name), backend, role="client") for name in ("x", "y")]
         start_firewalld(peer.host, unpacked)
         for port in ("51800/tcp", "51820/udp"):
-            asked(peer.host, f"--add-port={port}")
-            asked(peer.host, "--permanent", f"--add-port={port}")
-        zones = asked(peer.host, "--permanent", "--list-all-zones")
+            firewall_cmd(peer.host, f"--add-port={port}")
+            firewall_cmd(peer.host, "--permanent", f"--add-port={port}")
+        zones = firewall_cmd(peer.host, "--permanent", "--list-all-zones")
         all_at_once(node.start for node in (peer, *clients))
         form_mesh([peer, *clients], MESH)
         x.host.run(["nft", "-f", "-"], input=APART.format(y.host.address(4), y.host.address(6)))
@@ -113,19 +113,19 @@ def test_clients_reach_each_other_through_a_peer_with_firewalld_which_opens_noth
         wait_for("clients ping each other", lambda: x.pings(address), 40)
 
         for reload in ("--reload", "--complete-reload"):
-            assert asked(peer.host, reload) == "success"
+            assert firewall_cmd(peer.host, reload) == "success"
             wait_for(f"they do so again after {reload}", lambda: x.pings(address), 40)
-        assert asked(peer.host, "--permanent", "--list-all-zones") == zones
+        assert firewall_cmd(peer.host, "--permanent", "--list-all-zones") == zones
         peer.host.start(["python3", "-m", "http.server", "8080", "--bind", "::"])
         url = f"http://[{peer.address(MESH)}]:8080/"
         wait_for("it is served", lambda: peer.host.run(["curl", "-so/dev/null", url], check=False).returncode == 0, 10)
         assert x.host.run(["curl", "-sm2", "-o/dev/null", url], check=False).returncode != 0
 
         # The command that `doctor` suggests for a closed port opens only this port.
-        asked(peer.host, "--remove-port=51800/tcp")
-        said = json.loads(peer.cli("--json", "doctor", "--config", "node.yaml", check=False).stdout)
-        (hint,) = [row["hint"] for row in said["checks"] if row["check"] == "firewall" and row["state"] == "wrong"]
+        firewall_cmd(peer.host, "--remove-port=51800/tcp")
+        answer = json.loads(peer.cli("--json", "doctor", "--config", "node.yaml", check=False).stdout)
+        (hint,) = [row["hint"] for row in answer["checks"] if row["check"] == "firewall" and row["state"] == "wrong"]
         peer.host.run(["sh", "-ec", hint.split("`")[1]], env=SYSTEM)
-        assert asked(peer.host, "--list-ports") == "51800/tcp 51820/udp"
+        assert firewall_cmd(peer.host, "--list-ports") == "51800/tcp 51820/udp"
         peer.stop()
-        assert asked(peer.host, "--policy=smegmesh", "--list-rich-rules") == ""
+        assert firewall_cmd(peer.host, "--policy=smegmesh", "--list-rich-rules") == ""

@@ -47,10 +47,10 @@ def behind(world: World, machines: Machines, name: str, number: int, passed_on: 
     return nat
 
 
-def typed(block: str, said: str, address: str) -> str:
+def typed(block: str, output: str, address: str) -> str:
     """The commands for the next machine, with this address after the `@`."""
-    assert "type after the @ the address by which `ssh` reaches this machine" in " ".join(said.split())
-    return re.sub(r"@\S+", f"@{address}", with_code(block, said))
+    assert "type after the @ the address by which `ssh` reaches this machine" in " ".join(output.split())
+    return re.sub(r"@\S+", f"@{address}", with_code(block, output))
 
 
 def reach_each_other(machines: Machines, *names: str) -> None:
@@ -89,8 +89,8 @@ def test_in_clouds_that_translate_addresses_and_with_a_laptop_at_home(world: Wor
         return rows["one"][0] == f"{cloud.outside}:51820"
 
     wait_for("the server publishes its public address, which others have found", published, 20)
-    said = machines.paste("one", first)
-    machines.paste("laptop", with_code(second, said))
+    output = machines.paste("one", first)
+    machines.paste("laptop", with_code(second, output))
     reach_each_other(machines, "one", "two", "laptop")
 
     def clients() -> list[str]:

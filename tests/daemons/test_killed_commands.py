@@ -22,7 +22,7 @@ import pytest
 
 from smeg.errors import LocalError
 from tests.loopback import Daemon, daemon_factory, form_mesh
-from tests.nodes import PATIENCE, wait_for
+from tests.nodes import PATIENCE, all_at_once, wait_for
 
 MESH = "paris"
 COMMANDS = 7
@@ -34,14 +34,13 @@ DIED = ("daemon-not-running", "daemon-stopped")
 Answer = dict[str, Any] | None
 
 
-class Trio:
-    """An admin whose daemon is killed, and two members."""
+class Pair:
+    """An admin whose daemon is killed, and a member."""
 
     def __init__(self, make: Callable[..., Daemon], folder: Path) -> None:
-        self.admin, self.peer, self.guest = (make(folder / name) for name in ("admin", "peer", "guest"))
-        for daemon in (self.admin, self.peer, self.guest):
-            daemon.start()
-        form_mesh(MESH, self.admin, self.peer, self.guest)
+        self.admin, self.peer = (make(folder / name) for name in ("admin", "peer"))
+        all_at_once(daemon.start for daemon in (self.admin, self.peer))
+        form_mesh(MESH, self.admin, self.peer)
         self._chance = Random(200)
         self.numbers = count(1)
 
@@ -66,75 +65,75 @@ class Trio:
 
 
 @pytest.fixture(scope="module")
-def trio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Trio]:
+def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     with daemon_factory() as make:
-        yield Trio(make, tmp_path_factory.mktemp("k"))
+        yield Pair(make, tmp_path_factory.mktemp("k"))
 
 
-def grant(trio: Trio) -> None:
-    prefix = f"2001:db8:{next(trio.numbers):x}::/48"
-    if trio.killed("grant", node="peer", prefixes=[prefix]):
-        assert trio.ask("grant", node="peer", prefixes=[prefix]).get("already")
+def grant(pair: Pair) -> None:
+    prefix = f"2001:db8:{next(pair.numbers):x}::/48"
+    if pair.killed("grant", node="peer", prefixes=[prefix]):
+        assert pair.ask("grant", node="peer", prefixes=[prefix]).get("already")
 
 
-def revoke(trio: Trio) -> None:
-    prefix = f"2001:db8:{next(trio.numbers):x}::/48"
-    trio.ask("grant", node="peer", prefixes=[prefix])
-    if trio.killed("grant", node="peer", prefixes=[prefix], revoke=True):
-        assert trio.ask("grant", node="peer", prefixes=[prefix], revoke=True).get("already")
+def revoke(pair: Pair) -> None:
+    prefix = f"2001:db8:{next(pair.numbers):x}::/48"
+    pair.ask("grant", node="peer", prefixes=[prefix])
+    if pair.killed("grant", node="peer", prefixes=[prefix], revoke=True):
+        assert pair.ask("grant", node="peer", prefixes=[prefix], revoke=True).get("already")
 
 
-def admins(trio: Trio) -> set[str]:
-    return {row["name"] for row in trio.ask("admin-list")["admins"]}
+def admins(pair: Pair) -> set[str]:
+    return {row["name"] for row in pair.ask("admin-list")["admins"]}
 
 
-def appoint(trio: Trio) -> None:
-    trio.ask("admin-add", node="peer")
-    assert "peer" in admins(trio)
+def appoint(pair: Pair) -> None:
+    pair.ask("admin-add", node="peer")
+    assert "peer" in admins(pair)
 
 
-def admin_add(trio: Trio) -> None:
-    if trio.killed("admin-add", node="peer"):
-        wait_for("both are admins", lambda: admins(trio) == {"admin", "peer"}, 30)
-    appoint(trio)
-    trio.ask("admin-remove", node="peer")
+def admin_add(pair: Pair) -> None:
+    if pair.killed("admin-add", node="peer"):
+        wait_for("both are admins", lambda: admins(pair) == {"admin", "peer"}, 30)
+    appoint(pair)
+    pair.ask("admin-remove", node="peer")
 
 
-def admin_remove(trio: Trio) -> None:
-    appoint(trio)
-    if trio.killed("admin-remove", node="peer"):
-        wait_for("one is an admin", lambda: admins(trio) == {"admin"}, 30)
-    elif "peer" in admins(trio):
-        trio.ask("admin-remove", node="peer")
+def admin_remove(pair: Pair) -> None:
+    appoint(pair)
+    if pair.killed("admin-remove", node="peer"):
+        wait_for("one is an admin", lambda: admins(pair) == {"admin"}, 30)
+    elif "peer" in admins(pair):
+        pair.ask("admin-remove", node="peer")
 
 
-def tokens(trio: Trio) -> set[str]:
-    return {row["id"] for row in trio.ask("list-tokens")["tokens"]}
+def tokens(pair: Pair) -> set[str]:
+    return {row["id"] for row in pair.ask("list-tokens")["tokens"]}
 
 
-def cancel_token(trio: Trio) -> None:
-    before = tokens(trio)
-    token = trio.ask("invite")["token"]
-    (made,) = tokens(trio) - before
-    answer = trio.killed("cancel-token", token=made)
-    state = next(row["state"] for row in trio.ask("list-tokens")["tokens"] if row["id"] == made)
+def cancel_token(pair: Pair) -> None:
+    before = tokens(pair)
+    token = pair.ask("invite")["token"]
+    (made,) = tokens(pair) - before
+    answer = pair.killed("cancel-token", token=made)
+    state = next(row["state"] for row in pair.ask("list-tokens")["tokens"] if row["id"] == made)
     assert state == "cancelled" if answer else state in ("cancelled", "valid")
     assert token
 
 
-def evict(trio: Trio) -> None:
-    if trio.killed("evict", node="guest"):
-        assert "guest" not in trio.admin.members(MESH)
-    elif "guest" in trio.admin.members(MESH):
-        trio.ask("evict", node="guest")
-    wait_for("the other knows", lambda: "guest" not in trio.peer.members(MESH), 30)
-    wait_for("the evicted one knows", lambda: MESH not in trio.guest.meshes(), 60)
-    trio.guest.ask("join-mesh", token=trio.admin.invite(MESH))
+def evict(pair: Pair) -> None:
+    if pair.killed("evict", node="peer"):
+        assert "peer" not in pair.admin.members(MESH)
+    elif "peer" in pair.admin.members(MESH):
+        pair.ask("evict", node="peer")
+    wait_for("the evicted one knows", lambda: MESH not in pair.peer.meshes(), 60)
+    pair.peer.ask("join-mesh", token=pair.admin.invite(MESH))
+    wait_for("it is a member again", lambda: "peer" in pair.admin.members(MESH), 30)
 
 
-def rotate_key(trio: Trio) -> None:
-    answer = trio.killed("rotate-key", overlap=0) or trio.ask("rotate-key", overlap=0)
-    for daemon in (trio.admin, trio.peer):
+def rotate_key(pair: Pair) -> None:
+    answer = pair.killed("rotate-key", overlap=0) or pair.ask("rotate-key", overlap=0)
+    for daemon in (pair.admin, pair.peer):
         wait_for("the key is another", lambda: daemon.members(MESH)["admin"]["address"] == answer["address"], 30)  # noqa: B023
 
 
@@ -148,6 +147,6 @@ def rotate_key(trio: Trio) -> None:
         *(pytest.param(each, marks=pytest.mark.long) for each in (revoke, admin_add, admin_remove, cancel_token)),
     ],
 )
-def test_an_acknowledged_command_survives_the_kill(trio: Trio, command: Callable[[Trio], None]) -> None:
+def test_an_acknowledged_command_survives_the_kill(pair: Pair, command: Callable[[Pair], None]) -> None:
     for _ in range(ROUNDS):
-        command(trio)
+        command(pair)

@@ -10,7 +10,8 @@ from actors.device import DeviceActor
 from smeg import messages as m
 from smeg.errors import LocalError
 from smeg.membership.core import Membership
-from tests.daemons.simulated import core, problems, world
+from tests.daemons.simulated import HB, core, problems, world
+from tests.standing_mesh import StandingMesh
 
 
 def test_a_node_that_was_evicted_while_it_was_down_ends_its_mesh_when_it_hears_of_it() -> None:
@@ -73,7 +74,9 @@ def test_an_evicted_node_comes_back_with_each_new_token_although_its_clock_is_se
 
 
 def test_a_leave_is_known_although_all_neighbours_die_at_that_moment() -> None:
-    made = world(24)
+    made = StandingMesh(24, heartbeat_interval=HB, repair_interval=2.0)
+    made.start()
+    made.run(3.0)
     leaver = made.hosts[5]
     rings = core(leaver, "membership@", Membership).ledger.roster.members.rings
     neighbours = set(rings.neighbours(leaver.key, frozenset()))

@@ -33,8 +33,8 @@ def test_meshes_that_bridges_join_are_one_network() -> None:
     world = BridgedWorld(3, joined(3, 5, 4, 6))
     world.start()
     world.run(SETTLING)
-    places = [(number, mesh) for number, within in enumerate(world.topology.hosts) for mesh in within]
-    assert world.check((sender, to) for sender in places for to in places) == []
+    memberships = [(number, mesh) for number, within in enumerate(world.topology.hosts) for mesh in within]
+    assert world.check((sender, to) for sender in memberships for to in memberships) == []
 
 
 def state(own: str, address: str, **peers: IPv6Network) -> DeviceState:

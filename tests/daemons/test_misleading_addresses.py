@@ -7,7 +7,7 @@ from typing import Literal
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for, wait_for_value
+from tests.nodes import Node, make_world, start_mesh, wait_for, wait_for_value
 
 MESH = "home"
 BRIDGE = {4: "172.17.0.1/16", 6: "fd17::1/64"}
@@ -28,8 +28,7 @@ def test_a_member_is_found_among_addresses_that_lead_elsewhere(family: Literal[4
             host.run(["ip", f"-{10 - family}", "address", "flush", "dev", "eth0"])
             named = [NOWHERE[family], BRIDGE[family].partition("/")[0], str(host.address(family))]
             nodes.append(Node(host, world.wireguard(), publicEndpoint=named))
-        all_at_once(node.start for node in nodes)
-        form_mesh(nodes, MESH)
+        start_mesh(nodes, MESH)
         one, two = nodes
         address = two.address(MESH)
         wait_for("they ping each other", lambda: one.pings(address), 60)

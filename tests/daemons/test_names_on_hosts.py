@@ -17,7 +17,7 @@ import pytest
 
 from scenarios.real.hosts import Host, Process, World
 from tests.daemons.fresh import fresh
-from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for, wait_until_all_alive
+from tests.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
 MESH = "home"
 PAGE = (Path(__file__).parents[2] / "docs" / "dns.md").read_text()
@@ -40,11 +40,10 @@ def nodes(world: World) -> list[Node]:
     backend = world.wireguard()
     made = [Node(world.host(f"n{number}"), backend, dnsAddress="::1", dnsResolved=False) for number in range(1, 4)]
     made[1] = Node(made[1].host, backend, dnsAddress="::1", dnsZone="internal")
-    all_at_once(node.start for node in made)
-    form_mesh(made, MESH)
+    start_mesh(made, MESH)
     wait_until_all_alive(made, MESH)
-    made[2].ask("put-alias", MESH, "web")
-    made[2].ask("set-service", MESH, "http", "--port", "8080", "--text", "path=/")
+    made[2].ask_in_process("put-alias", MESH, "web")
+    made[2].ask_in_process("set-service", MESH, "http", "--port", "8080", "--text", "path=/")
     for node in made:
         wait_for(f"{node.name} knows web", lambda node=node: len(node.members(MESH)["n3"]["services"]) == 1, 20)  # type: ignore[misc]
     return made
@@ -236,5 +235,5 @@ def test_a_server_on_a_mesh_address_answers_members_and_nobody_else(world: World
     stranger = world.host("stranger")
     stranger.run(["ip", "-6", "route", "add", f"{address}/128", "via", str(node.host.address(6))])
     for how in ("+notcp", "+tcp"):
-        question = ["dig", f"@{address}", how, "+time=2", "+tries=1", *asked]
+        question = ["dig", f"@{address}", how, "+time=1", "+tries=1", *asked]
         assert stranger.run(question, check=False).returncode != 0

@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from scenarios.real.hosts import Host, Process, World
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 TAYGA = """
@@ -72,9 +72,7 @@ def test_a_phone_behind_a_nat64_reaches_a_server_with_ipv4() -> None:
         server.host.run(["ip", "-6", "address", "flush", "dev", "eth0"])
         translator = Translator(world, world.host("router"), phone.host)
         translator.use("2001:db8:64::")
-        for node in (server, phone):
-            node.start()
-        form_mesh([server, phone], MESH)
+        start_mesh([server, phone], MESH)
         wait_for("they reach each other", lambda: phone.pings(server.address(MESH)), 30)
         wait_for("in both directions", lambda: server.pings(phone.address(MESH)), 10)
 

@@ -24,7 +24,7 @@ def of_token(token: str) -> set[bytes]:
 def seen(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, bytes], set[bytes]]:
     """Everything that others may see of two nodes, by the place where it appears, and the secrets of the nodes. The
     nodes run all kinds of commands."""
-    places: dict[str, bytes] = {}
+    outputs: dict[str, bytes] = {}
     folder = tmp_path_factory.mktemp("d")
     with daemon_factory() as make:
         one, two = (make(folder / name, logLevel="debug", logFormat="json") for name in ("one", "two"))
@@ -33,28 +33,28 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> tuple[dict[str, bytes], se
         form_mesh("paris", one)
         tokens = [one.invite("paris", uses=2) for _ in range(4)]
         tokens.append(str(one.does("invite", "paris")["token"]))
-        places["the command that joins"] = watch_joining(two, tokens[0])
+        outputs["the command that joins"] = watch_joining(two, tokens[0])
         for spoilt in (tokens[1][:-2], tokens[2][:90] + "_" + tokens[2][91:], tokens[3] + "A", tokens[4]):
-            places["a refused join"] = places.get("a refused join", b"") + answer(two, "join-mesh", "-", input=spoilt)
-        places["a token as an argument"] = answer(two, "join-mesh", tokens[1])
-        places["a token for a mesh"] = answer(two, "members", tokens[1]) + answer(two, "leave-mesh", tokens[1])
-        places["a token for a name"] = answer(one, "new-mesh", tokens[1]) + answer(one, "evict", "paris", tokens[1])
+            outputs["a refused join"] = outputs.get("a refused join", b"") + answer(two, "join-mesh", "-", input=spoilt)
+        outputs["a token as an argument"] = answer(two, "join-mesh", tokens[1])
+        outputs["a token for a mesh"] = answer(two, "members", tokens[1]) + answer(two, "leave-mesh", tokens[1])
+        outputs["a token for a name"] = answer(one, "new-mesh", tokens[1]) + answer(one, "evict", "paris", tokens[1])
         wait_for("they know each other", lambda: len(one.members("paris")) == len(two.members("paris")) == 2, 10)
         secrets = secrets_of(one.state, two.state).union(*map(of_token, tokens))
         for daemon in (one, two):
             for argv in (("status",), ("list-meshes",), ("members", "paris"), ("plan", "paris")):
-                places[f"{argv[0]} of {daemon.name}"] = answer(daemon, *argv)
+                outputs[f"{argv[0]} of {daemon.name}"] = answer(daemon, *argv)
             assert daemon.process is not None
-            places[f"process {daemon.name}"] = arguments_and_environment(daemon.process.pid)
-        places["evict"] = answer(one, "evict", "paris", "two")
-        places["leave"] = answer(one, "leave-mesh", "paris")
+            outputs[f"process {daemon.name}"] = arguments_and_environment(daemon.process.pid)
+        outputs["evict"] = answer(one, "evict", "paris", "two")
+        outputs["leave"] = answer(one, "leave-mesh", "paris")
         for daemon in (one, two):
             assert daemon.stop() == 0
-            places[f"log {daemon.name}"] = daemon.log_file.read_bytes()
+            outputs[f"log {daemon.name}"] = daemon.log_file.read_bytes()
             for path in daemon.folder.rglob("*"):
                 if path.is_file() and path.suffix != ".key":
-                    places[f"file {path.relative_to(folder)}"] = path.read_bytes()
-    return places, secrets
+                    outputs[f"file {path.relative_to(folder)}"] = path.read_bytes()
+    return outputs, secrets
 
 
 def watch_joining(daemon: Daemon, token: str) -> bytes:
@@ -80,15 +80,15 @@ def answer(daemon: Daemon, *argv: str, input: str = "") -> bytes:
 
 
 def test_no_secret_is_seen_anywhere(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
-    places, secrets = seen
+    outputs, secrets = seen
     assert len(secrets) > 100
-    found = {where: [secret for secret in secrets if secret in text] for where, text in places.items()}
+    found = {where: [secret for secret in secrets if secret in text] for where, text in outputs.items()}
     assert {where: pieces for where, pieces in found.items() if pieces} == {}
 
 
 def test_the_searched_logs_and_files_are_not_empty(seen: tuple[dict[str, bytes], set[bytes]]) -> None:
-    places, _ = seen
-    assert len(places["log one"]) > 200
-    assert b"mesh.json" in " ".join(places).encode()
-    assert any(name.endswith("state.db") for name in places)
-    assert b"token-cut" in places["a refused join"]
+    outputs, _ = seen
+    assert len(outputs["log one"]) > 200
+    assert b"mesh.json" in " ".join(outputs).encode()
+    assert any(name.endswith("state.db") for name in outputs)
+    assert b"token-cut" in outputs["a refused join"]

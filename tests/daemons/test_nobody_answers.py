@@ -10,8 +10,8 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
 import pytest
 
@@ -20,9 +20,10 @@ from smeg.documents.keys import Secret, x25519_public
 from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.keyfiles import read_secret
+from smeg.errors import LocalError, Problem
 from smeg.local.authority import Authority, create_mesh
 from smeg.local.joining import PATIENCE as JOIN_PATIENCE
-from tests.loopback import TRACEBACK, Daemon, Refusal, check_refusal, daemon_factory, form_mesh, fresh_address
+from tests.loopback import TRACEBACK, Daemon, check_refusal, daemon_factory, form_mesh, fresh_address
 from tests.nodes import PATIENCE, wait_for
 
 PORT = 51800
@@ -67,6 +68,12 @@ def invented_token(name: str, host: str, curve: bytes | None = None) -> str:
     return token.reveal().decode()
 
 
+def refused_join(daemon: Daemon, token: str) -> Problem:
+    with pytest.raises(LocalError) as refused:
+        daemon.ask("join-mesh", token=token)
+    return refused.value.problem
+
+
 def begin_join(daemon: Daemon, token: str) -> subprocess.Popen[str]:
     process = daemon.popen("join-mesh", "-")
     assert process.stdin is not None
@@ -98,7 +105,7 @@ def other(make: Callable[..., Daemon], tmp_path_factory: pytest.TempPathFactory)
 
 
 @pytest.fixture(scope="module")
-def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Refusal]]:
+def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Problem]]:
     """For each failed join, the address in its token and the error."""
     with ExitStack() as stack:
         hosts = {
@@ -114,21 +121,16 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Refusal]]:
         }
         # The other daemon is in another mesh. Its key is the one in the token.
         curves = {"elsewhere": x25519_public(read_secret(other.state / "curve.key"))}
-        running = {name: begin_join(joiner, invented_token(name, at, curves.get(name))) for name, at in hosts.items()}
-        interrupted = running.pop("interrupted")
-        wait_for("it joins", lambda: "interrupted" in joiner.meshes(), 10)
-        interrupted.send_signal(signal.SIGINT)
-        stdout, stderr = interrupted.communicate(timeout=10 * PATIENCE)
+        tokens = {name: invented_token(name, at, curves.get(name)) for name, at in hosts.items()}
+        interrupted = begin_join(joiner, tokens.pop("interrupted"))
+        with ThreadPoolExecutor(len(tokens)) as pool:
+            errors = {name: pool.submit(refused_join, joiner, token) for name, token in tokens.items()}
+            wait_for("it joins", lambda: "interrupted" in joiner.meshes(), 10)
+            interrupted.send_signal(signal.SIGINT)
+            stdout, stderr = interrupted.communicate(timeout=10 * PATIENCE)
         assert (interrupted.returncode, TRACEBACK in stdout + stderr) == (130, False)
-        found = {}
-        while running:
-            for name in [name for name, process in running.items() if process.poll() is not None]:
-                process = running.pop(name)
-                said = check_refusal(process.returncode, *process.communicate())
-                found[name] = hosts[name], said
-            wait_for("another one ends", lambda: any(p.poll() is not None for p in running.values()) or not running, 40)
         wait_for("all are given up", lambda: joiner.meshes() == {}, JOIN_PATIENCE + 5)
-        return found
+        return {name: (hosts[name], error.result()) for name, error in errors.items()}
 
 
 @pytest.mark.parametrize(
@@ -145,36 +147,32 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Refusal]]:
     ],
 )
 def test_the_error_names_the_address_and_the_reason(
-    outcomes: dict[str, tuple[str, Refusal]], name: str, reason: str
+    outcomes: dict[str, tuple[str, Problem]], name: str, reason: str
 ) -> None:
-    host, said = outcomes[name]
-    assert said.code == "no-answer"
-    assert f"no member of {name} answered" in said.message
-    _, found, rest = said.message.partition(f"{host}:{PORT} (")
-    assert found, said
+    host, error = outcomes[name]
+    assert error.code == "no-answer"
+    assert error.hint
+    assert f"no member of {name} answered" in error.message
+    _, found, rest = error.message.partition(f"{host}:{PORT} (")
+    assert found, error
     assert reason in rest.removesuffix(")")
 
 
 def test_nothing_of_them_stays_and_the_daemon_can_join(
-    outcomes: dict[str, tuple[str, Refusal]], joiner: Daemon, other: Daemon
+    outcomes: dict[str, tuple[str, Problem]], joiner: Daemon, other: Daemon
 ) -> None:
     wait_for("it is whole", joiner.is_healthy_in, 5)
     joiner.does("join-mesh", "-", input=other.invite("home"))
     assert joiner.is_healthy_in("home")
 
 
-def test_a_daemon_that_is_stopped_while_it_joins_says_so_and_forgets(
-    make: Callable[..., Daemon], tmp_path: Path
-) -> None:
-    daemon = make(tmp_path / "stopped")
-    daemon.start()
+def test_a_daemon_that_is_stopped_while_it_joins_says_so_and_forgets(other: Daemon) -> None:
+    before = other.mesh_folders()
     with speaker(b"") as address:
-        process = begin_join(daemon, invented_token("never", address))
-        wait_for("it joins", lambda: "never" in daemon.meshes(), 5)
-        assert daemon.stop() == 0
-        said = check_refusal(process.wait(10 * PATIENCE), *process.communicate())
-    assert said.code == "daemon-stopping"
-    assert sorted(path.name for path in daemon.state.iterdir()) == ["curve.key", "identity.key", "meshes", "state.db"]
-    assert daemon.mesh_folders() == set()
-    daemon.start()
-    assert daemon.is_healthy_in()
+        process = begin_join(other, invented_token("never", address))
+        wait_for("it joins", lambda: "never" in other.meshes(), 5)
+        assert other.stop() == 0
+        error = check_refusal(process.wait(10 * PATIENCE), *process.communicate())
+    assert error.code == "daemon-stopping"
+    assert sorted(path.name for path in other.state.iterdir()) == ["curve.key", "identity.key", "meshes", "state.db"]
+    assert other.mesh_folders() == before

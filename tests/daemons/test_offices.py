@@ -3,49 +3,40 @@ one of two routers is unplugged."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 import pytest
 
 from scenarios.real.hosts import World
 from tests.daemons.lans import plug
-from tests.nodes import Node, make_world, wait_for, wait_for_value
+from tests.nodes import Node, all_at_once, wait_for, wait_for_value
 
 MESH = "home"
 OFFICE = "fd07:0:0:7::/64"
-SERVER, PRINTER = "fd07:0:0:7::5", "fd07:0:0:7::6"
+GATEWAY = "fd07:0:0:7::1"
+SERVER = "fd07:0:0:7::5"
+PRINTER = "fd07:0:0:7::6"
+ROUTER = {"advertise": OFFICE, "forwarding": "host"}
 MASQUERADE = """table ip6 nat {
  chain out { type nat hook postrouting priority 100; oifname lan masquerade; }
 }"""
 
 
 @pytest.fixture(scope="module")
-def world() -> Iterator[World]:
-    with make_world() as made:
-        yield made
-
-
-@pytest.fixture(scope="module")
 def nodes(world: World) -> dict[str, Node]:
-    """`one` and `two` are routers to the office. Like all routers, they also have a default route, which leads
-    elsewhere."""
+    """`one` is a router to the office, and `two` a server there. Both also have a default route."""
     backend = world.wireguard()
-    router = {"advertise": OFFICE, "forwarding": "host"}
-    keys: dict[str, dict[str, object]] = {"away": {}, "server": {}, "one": router, "two": router}
-    found = {name: Node(world.host(name), backend, **more) for name, more in keys.items()}
-    away = found["away"]
-    for number, name in enumerate(("one", "two"), 1):
-        plug(world, found[name].host, f"fd07:0:0:7::{number}/64")
-        found[name].host.run(["ip", "-6", "route", "add", "default", "via", str(away.host.address(6))])
+    away, two = (Node(world.host(name), backend) for name in ("away", "two"))
+    one = Node(world.host("one"), backend, **ROUTER)
     printer = world.host("printer")
-    for host, address in ((found["server"].host, SERVER), (printer, PRINTER)):
+    plug(world, one.host, f"{GATEWAY}/64")
+    one.host.run(["ip", "-6", "route", "add", "default", "via", str(away.host.address(6))])
+    for host, address in ((two.host, SERVER), (printer, PRINTER)):
         plug(world, host, f"{address}/64")
-        host.run(["ip", "-6", "route", "add", "default", "via", "fd07:0:0:7::1"])
-    for name in ("away", "server", "one"):
-        found[name].start()
+        host.run(["ip", "-6", "route", "add", "default", "via", GATEWAY])
+    made = {node.name: node for node in (away, one, two)}
+    all_at_once(node.start for node in made.values())
     away.call("new-mesh", name=MESH)
-    join(found, "one")
-    return found
+    join(made, "one")
+    return made
 
 
 def join(nodes: dict[str, Node], name: str) -> None:
@@ -53,10 +44,10 @@ def join(nodes: dict[str, Node], name: str) -> None:
 
 
 def test_a_server_that_becomes_a_member_is_still_reached_at_its_address_in_the_office(nodes: dict[str, Node]) -> None:
-    away, server = nodes["away"], nodes["server"]
+    away, server = nodes["away"], nodes["two"]
     wait_for("the server is reached by way of the office", lambda: away.pings(SERVER), 30)
     server.call("new-mesh", name="lab")
-    join(nodes, "server")
+    join(nodes, "two")
     wait_for("it is reached in the mesh", lambda: away.pings(server.address(MESH)), 30)
     wait_for("and still in the office", lambda: away.pings(SERVER), 10)
     wait_for("the printer is reached", lambda: away.pings(PRINTER), 10)
@@ -65,16 +56,20 @@ def test_a_server_that_becomes_a_member_is_still_reached_at_its_address_in_the_o
 
 def test_a_router_without_a_link_to_the_office_leaves_it_to_the_other(world: World, nodes: dict[str, Node]) -> None:
     away = nodes["away"]
-    nodes["two"].start()
-    join(nodes, "two")
+    nodes["two"].host.run(["ip", "-6", "route", "replace", "default", "via", str(away.host.address(6))])
+    nodes["two"].reconfigure(**ROUTER)
     for name in ("one", "two"):
         nodes[name].host.run(["nft", "-f", "-"], input=MASQUERADE)
 
     def via() -> str:
         """The router that packets to the office take."""
-        said = away.cli("why", PRINTER, check=False).stdout
-        return next((name for name in ("one", "two") if f"> {name}" in said), "")
+        steps = away.call("why", destination=PRINTER)["steps"]
+        return next((step["to"] for step in steps if step["to"] in ("one", "two")), "")
 
+    def routers() -> set[str]:
+        return {row["via"] for row in away.call("routes")["routes"] if row["prefix"] == OFFICE}
+
+    wait_for_value("the routers", routers, {"one", "two"}, 30)
     wait_for("the printer is reached", lambda: away.pings(PRINTER), 30)
     used = via()
     (other,) = {"one", "two"} - {used}

@@ -3,7 +3,10 @@ hosts on the same link."""
 
 from __future__ import annotations
 
-from tests.nodes import Node, left_over, make_world, wait_for
+import sys
+
+from scenarios.real.hosts import Host
+from tests.nodes import Node, all_at_once, left_over, make_world, wait_for
 
 OFFICE = "2001:db8:b::"
 SOON = 12.0
@@ -17,8 +20,7 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
         b = Node(world.host("b"), backend)
         neighbour = world.host("neighbour")
         b.host.run(["sh", "-c", "mount --bind /dev/null $(command -v nft || echo /usr/sbin/nft)"])
-        a.start()
-        b.start()
+        all_at_once(node.start for node in (a, b))
         for mesh in ("red", "blue"):
             a.call("new-mesh", name=mesh)
             b.call("join-mesh", token=a.call("invite", mesh=mesh)["token"])
@@ -26,10 +28,10 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
         a.host.run(["ip", "address", "add", f"{OFFICE}1/64", "dev", "eth0", "nodad"])
         neighbour.run(["ip", "address", "add", f"{OFFICE}2/64", "dev", "eth0", "nodad"])
         for address in own.values():
-            a.host.start(["python3", "-m", "http.server", "81", "--bind", address])
+            a.host.start([sys.executable, "-IS", "-m", "http.server", "81", "--bind", address])
             neighbour.run(["ip", "route", "add", address, "via", str(a.host.address(6))])
 
-        def reads(host: object, address: str, source: object) -> bool:
+        def reads(host: Host, address: str, source: object) -> bool:
             argv = ["curl", "-sm2", "-o/dev/null", "--interface", str(source), f"http://[{address}]:81/"]
             return host.run(argv, check=False).returncode == 0
 
@@ -45,9 +47,9 @@ def test_a_neighbour_reaches_no_mesh_address_but_members_and_the_office_do() -> 
             return a.host.run(["nft", "list", "tables", "ip6"]).stdout.split("\n")[:-1]
 
         wait_for("members read it", only_members_and_the_office_read_it, 30)
-        said = b.call("status")
-        assert (said["healthy"], [note["code"] for note in said["notes"]]) == (True, ["mesh-addresses-open"])
-        assert "nft is not installed" in said["notes"][0]["message"]
+        status = b.call("status")
+        assert (status["healthy"], [note["code"] for note in status["notes"]]) == (True, ["mesh-addresses-open"])
+        assert "nft is not installed" in status["notes"][0]["message"]
         a.host.run(["nft", "flush", "ruleset"])
         wait_for("it is guarded again", lambda: len(tables()) == 2, SOON)
         a.kill9()

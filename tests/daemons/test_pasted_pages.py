@@ -50,8 +50,8 @@ def test_three_machines_reach_each_other_by_name_and_every_recipe_works(world: W
     first, second = recipes("README.md")["Start"]
     # A new user may run the first command on both machines.
     machines.paste("two", first)
-    said = machines.paste("one", first)
-    machines.paste("two", with_code(second, said))
+    output = machines.paste("one", first)
+    machines.paste("two", with_code(second, output))
     assert machines.pings("two", "one")
     assert len(machines.ask("two", "list-meshes")["meshes"]) == 1
     machines.paste("three", with_code(second, machines.paste("one", first)))
@@ -62,7 +62,7 @@ def test_three_machines_reach_each_other_by_name_and_every_recipe_works(world: W
     assert pages.keys() == RECIPES.keys()
     for heading, names in RECIPES.items():
         machines.follow(pages[heading], names)
-    seen = machines.ask("one", "members")
+    seen = machines.ask("one", "members", mesh="home")
     assert {row["name"] for row in seen["members"]} == {"one", "three"}, "laptop and two are gone"
     assert [device["name"] for device in seen["statics"]] == ["phone"]
     assert (machines["one"].folder / "home.backup").exists()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.daemons.natted import Nat
 from tests.daemons.port_mapping_router import OUTSIDE, PROTOCOLS, OpeningRouter
-from tests.nodes import Node, form_mesh, make_world, wait_for
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 DATAGRAMS = f"""
@@ -23,9 +23,9 @@ table inet datagrams {{
 
 
 @pytest.mark.parametrize(
-    "spoken", [PROTOCOLS[0], *(pytest.param(each, marks=pytest.mark.long) for each in PROTOCOLS[1:])]
+    "protocol", [PROTOCOLS[0], *(pytest.param(each, marks=pytest.mark.long) for each in PROTOCOLS[1:])]
 )
-def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(spoken: str) -> None:
+def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(protocol: str) -> None:
     with make_world() as world:
         backend = world.wireguard()
         peer = Node(world.host("peer"), backend, publicEndpoint=OUTSIDE.format(1))
@@ -35,13 +35,11 @@ def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(spoken: str) -> 
         inner = [Node(host, backend, role="auto", portMapping=True) for host in (nat.host, second)]
         peer.host.run(["ip", "address", "flush", "dev", "eth0"])
         peer.host.run(["ip", "address", "add", f"{OUTSIDE.format(1)}/24", "dev", "eth0"])
-        router = OpeningRouter(nat, spoken)
+        router = OpeningRouter(nat, protocol)
         router.start(2)
         for node in inner:
             node.host.run(["nft", "-f", "-"], input=DATAGRAMS)
-        for node in (peer, *inner):
-            node.start()
-        form_mesh([peer, *inner], MESH)
+        start_mesh([peer, *inner], MESH)
 
         def dialled() -> bool:
             return all(node.members(MESH)[node.name]["role_reason"] == "others can dial it" for node in inner)
@@ -62,7 +60,8 @@ def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(spoken: str) -> 
 
         def moved() -> bool:
             return all(
-                OUTSIDE.format(3) in str(places) and OUTSIDE.format(2) not in str(places) for places in published()
+                OUTSIDE.format(3) in str(endpoints) and OUTSIDE.format(2) not in str(endpoints)
+                for endpoints in published()
             )
 
         wait_for("both publish the new address of the router", moved, 40)

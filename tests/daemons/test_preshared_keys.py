@@ -3,20 +3,16 @@ lost when it changes."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from scenarios.real.hosts import Process
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.daemons.pings import FEW, Pings
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 SOON = 60.0
 """seconds to agree on a key: it takes about ten."""
-FEW = 7
-"""pings that a busy machine may drop. A handshake that fails costs fifty."""
 HANDSHAKE = 150.0
 """seconds until the next handshake: WireGuard makes one after two minutes."""
 
@@ -25,21 +21,16 @@ HANDSHAKE = 150.0
 def nodes() -> Iterator[list[Node]]:
     with make_world() as world:
         made = [Node(world.host(name), world.wireguard()) for name in ("one", "two")]
-        all_at_once(node.start for node in made)
-        form_mesh(made, MESH)
+        start_mesh(made, MESH)
         yield made
 
 
 @pytest.fixture(scope="module")
-def pings(nodes: list[Node]) -> Iterator[Path]:
-    """The log of pings from one to the other, ten a second."""
+def pings(nodes: list[Node]) -> Pings:
     one, two = nodes
     address = two.address(MESH)
     wait_for("they ping each other", lambda: one.pings(address), SOON)
-    log = one.host.folder / "ping.log"
-    process: Process = one.host.start(["ping", "-n", "-i0.1", address], log=log)
-    yield log
-    process.terminate()
+    return Pings(one.host, address)
 
 
 def key_of(node: Node) -> str:
@@ -54,35 +45,29 @@ def common_key(nodes: list[Node], *but: str) -> str | None:
     return keys.pop() if len(keys) == 1 and not keys & {"(none)", *but} else None
 
 
-def lost(log: Path) -> int:
-    """How many pings before the last answered one were not answered."""
-    answered = {int(number) for number in re.findall(r"icmp_seq=(\d+) ttl", log.read_text())}
-    return max(answered) - len(answered)
-
-
-def test_both_have_the_same_key_and_another_after_the_daemons_have_restarted(nodes: list[Node], pings: Path) -> None:
+def test_both_have_the_same_key_and_another_after_the_daemons_have_restarted(nodes: list[Node], pings: Pings) -> None:
     one, _ = nodes
     wait_for("both have one key", lambda: common_key(nodes) is not None, SOON)
     first = key_of(one)
     wait_for("members says so", lambda: one.members(MESH)["two"]["preshared_key"] == "agreed", 20)
-    assert "preshared key" in one.cli("why", "two").stdout
+    assert "preshared key" in one.cli_in_process("why", "two").stdout
     for node in nodes:
         node.kill9()
         node.start()
     # After a restart the daemons do not know how old their key is, so they agree on a new one.
     wait_for("both have another key", lambda: common_key(nodes, first) is not None, SOON)
-    assert lost(pings) <= FEW
+    assert pings.lost() <= FEW
 
 
 @pytest.mark.long
-def test_the_session_is_renewed_with_the_key_and_loses_no_ping(nodes: list[Node], pings: Path) -> None:
+def test_the_session_is_renewed_with_the_key_and_loses_no_ping(nodes: list[Node], pings: Pings) -> None:
     one, two = nodes
     wait_for("one uses it", lambda: one.members(MESH)["two"]["preshared_key"] == "used", HANDSHAKE)
     wait_for("two uses it", lambda: two.members(MESH)["one"]["preshared_key"] == "used", 20)
-    assert lost(pings) <= FEW
+    assert pings.lost() <= FEW
 
 
-def test_a_host_that_has_lost_the_key_is_reached_again_and_gets_another(nodes: list[Node], pings: Path) -> None:
+def test_a_host_that_has_lost_the_key_is_reached_again_and_gets_another(nodes: list[Node], pings: Pings) -> None:
     one, two = nodes
     wait_for("both have one key", lambda: common_key(nodes) is not None, SOON)
     before, address = key_of(one), two.address(MESH)
@@ -90,5 +75,5 @@ def test_a_host_that_has_lost_the_key_is_reached_again_and_gets_another(nodes: l
     two.kill9()
     two.host.run(["ip", "link", "delete", interface])
     two.start()
-    print("reached after", wait_for("they ping each other", lambda: one.pings(address), 30))
+    wait_for("they ping each other", lambda: one.pings(address), 30)
     wait_for("both have another key", lambda: common_key(nodes, before) is not None, SOON)

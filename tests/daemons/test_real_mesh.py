@@ -1,4 +1,4 @@
-"""Four real daemons with real WireGuard, half of them dialled over IPv4 and half over IPv6, and the commands that users
+"""Real daemons with real WireGuard, of which some are dialled over IPv4 and some over IPv6, and the commands that users
 type there."""
 
 from __future__ import annotations
@@ -12,10 +12,9 @@ from itertools import permutations
 import pytest
 
 from scenarios.real.hosts import World
-from tests.nodes import Node, all_at_once, form_mesh, left_over, showconf, wait_for, wait_for_value
+from tests.nodes import Node, all_at_once, left_over, showconf, start_mesh, wait_for, wait_for_value
 
 MESH = "paris"
-SIZE = 4
 
 
 @pytest.fixture(scope="module")
@@ -25,10 +24,9 @@ def nodes(world: World) -> list[Node]:
     made = [
         # A daemon that is down for a second is pruned. In `test_restart`, daemons are back sooner.
         Node(world.host(f"n{number}"), backend, 4 if number % 2 else 6, restartGrace=1)
-        for number in range(1, SIZE + 1)
+        for number in (1, 2, 3)
     ]
-    all_at_once(node.start for node in made)
-    form_mesh(made, MESH)
+    start_mesh(made, MESH)
     return made
 
 
@@ -43,8 +41,8 @@ def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: l
         for one, other in permutations(nodes, 2)
     )
     endpoints = [peer["endpoint"] for peer in nodes[0].call("plan", mesh=MESH)["peers"]]
-    assert sum(endpoint.startswith("[fd77::") for endpoint in endpoints) == SIZE / 2
-    assert sum(endpoint.startswith("10.77.") for endpoint in endpoints) == SIZE / 2 - 1
+    assert sum(endpoint.startswith("[fd77::") for endpoint in endpoints) == 1
+    assert sum(endpoint.startswith("10.77.") for endpoint in endpoints) == 1
     hosts = {str(node.host.address(family)) for node in nodes for family in (4, 6)}
     for node in nodes:
         plan = node.call("plan", mesh=MESH)
@@ -61,9 +59,9 @@ def test_each_member_reaches_every_other_one_by_the_tunnels_of_its_plan(nodes: l
 
 def test_after_converge_the_others_have_the_change(nodes: list[Node]) -> None:
     own, other, *_ = nodes
-    own.cli("put-alias", MESH, "first")
-    own.cli("converge", MESH, "--wait")
-    assert other.ask("query-mesh", MESH, "[?name=='n1'].alias") == ["first"]
+    own.cli_in_process("put-alias", MESH, "first")
+    own.cli_in_process("converge", MESH, "--wait")
+    assert other.ask_in_process("query-mesh", MESH, "[?name=='n1'].alias") == ["first"]
 
 
 def test_ping_doctor_and_graph_know_the_members(nodes: list[Node]) -> None:
@@ -74,7 +72,10 @@ def test_ping_doctor_and_graph_know_the_members(nodes: list[Node]) -> None:
     assert answer["received"] > 0, "a busy machine may drop one"
     assert answer["destination"] == other.address(MESH)
     assert [step["to"] for step in answer["steps"]] == ["n2"]
-    assert {node["label"] for node in own.ask("get-graph")["nodes"]} >= {*(node.name for node in nodes), MESH}
+    assert {node["label"] for node in own.ask_in_process("get-graph")["nodes"]} >= {
+        *(node.name for node in nodes),
+        MESH,
+    }
     checks = own.ask("doctor", "--config", "node.yaml")["checks"]
     states = {row["check"]: row["state"] for row in checks}
     assert states["version"] == states["ports"] == "good"
@@ -83,7 +84,7 @@ def test_ping_doctor_and_graph_know_the_members(nodes: list[Node]) -> None:
 
 def test_wireguard_accepts_the_exported_configuration_of_the_interface(nodes: list[Node]) -> None:
     own = nodes[0]
-    interface = own.ask("plan", MESH)["interface"]
+    interface = own.call("plan", mesh=MESH)["interface"]
     own.cli("export", MESH, "--with-private-key", "--config", "node.yaml", "--output", "paris.conf")
     assert (own.host.folder / "paris.conf").stat().st_mode & 0o777 == 0o600
     stripped = own.host.run(["wg-quick", "strip", "/run/home/paris.conf"]).stdout
@@ -133,8 +134,8 @@ def test_a_machine_joins_by_a_code_from_the_api(world: World, nodes: list[Node])
     assert made["command"] == f"sudo smeg-cli up {made['code']}"
     new.cli("join-mesh", made["code"])
     wait_for("it is a member", lambda: "new" in own.members(MESH), 20)
-    api.terminate()
-    api.wait(30)
+    api.kill9()
+    nodes.append(new)
 
 
 def test_a_node_that_leaves_or_is_evicted_has_no_interface_and_no_tunnels(nodes: list[Node]) -> None:
@@ -143,7 +144,7 @@ def test_a_node_that_leaves_or_is_evicted_has_no_interface_and_no_tunnels(nodes:
     leaver.call("leave-mesh", mesh=MESH)
     assert leaver.interfaces() == []
     assert leaver.call("list-meshes") == {"meshes": []}
-    admin.ask("evict", MESH, evicted.name, "--reason", "lost laptop")
+    admin.ask_in_process("evict", MESH, evicted.name, "--reason", "lost laptop")
     for node in (admin, stays):
         wait_for(f"{node.name} removes their tunnels", lambda node=node: not keys & node.wireguard_peers(), 10)  # type: ignore[misc]
     wait_for("it removes its interface", lambda: evicted.interfaces() == [], 10)

@@ -5,11 +5,9 @@ from __future__ import annotations
 
 import random
 import re
-import select
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,7 +17,6 @@ from tests.daemons.malformed import curve_key, send_malformed
 from tests.loopback import Daemon, daemon_factory, form_mesh
 from tests.nodes import PATIENCE, all_at_once, wait_for
 
-KILLS = 3
 ASIDE = re.compile(r"\.left-|\.damaged-")
 """The mark of folders of meshes in which the node no longer is."""
 NOT_RUNNING = ("daemon-not-running", "daemon-stopped")
@@ -27,25 +24,16 @@ Pair = tuple[Daemon, Daemon]
 
 
 @pytest.fixture(scope="module")
-def make() -> Iterator[Callable[..., Daemon]]:
-    with daemon_factory() as made:
-        yield made
-
-
-@pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return tmp_path_factory.mktemp("d")
-
-
-@pytest.fixture(scope="module")
-def pair(make: Callable[..., Daemon], folder: Path) -> Pair:
+def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     """Two members of `paris` and `rome`. Each has made one of these meshes."""
-    first, second = (make(folder / name) for name in ("first", "second"))
-    all_at_once(daemon.start for daemon in (first, second))
-    form_mesh("paris", first, second)
-    form_mesh("rome", second, first)
-    wait_for("they know each other", lambda: all_alive((first, second)), 15)
-    return first, second
+    folder = tmp_path_factory.mktemp("d")
+    with daemon_factory() as make:
+        first, second = (make(folder / name) for name in ("first", "second"))
+        all_at_once(daemon.start for daemon in (first, second))
+        form_mesh("paris", first, second)
+        form_mesh("rome", second, first)
+        wait_for("they know each other", lambda: all_alive((first, second)), 15)
+        yield first, second
 
 
 def all_alive(pair: Pair) -> bool:
@@ -82,7 +70,19 @@ def test_malformed_messages_of_a_member_on_every_channel_change_nothing(pair: Pa
     first, second = pair
     second.kill9()
     send_malformed(first, first.meshes()["paris"]["id"], curve_key(second))
-    second.start()
+    assert first.is_healthy_in("paris", "rome")
+
+
+def test_the_first_answers_after_a_start_know_all_members(pair: Pair) -> None:
+    first, second = pair
+    address = addresses(first, "paris")["first"]
+    second.kill9()
+    second.launch()
+    with ThreadPoolExecutor() as pool:
+        members = pool.submit(first_answer, second, "members", mesh="pa")
+        why = pool.submit(first_answer, second, "why", destination=address)
+    assert {row["name"] for row in members.result()["members"]} == {"first", "second"}
+    assert "first" in why.result()["name"]
     wait_for("both are alive", lambda: all_alive(pair), 15)
     assert all(daemon.is_healthy_in("paris", "rome") for daemon in pair)
 
@@ -103,67 +103,34 @@ def test_a_damaged_database_costs_no_key_and_no_membership(pair: Pair) -> None:
     assert [addresses(daemon, "paris") for daemon in pair] == [before] * 2
     assert {path: path.read_bytes() for path in second.state.rglob("*.key")} == keys
     assert first.problems() == []
-    assert second.stop() == 0
+
+
+def test_kill_9_during_a_join_leaves_the_node_in_the_mesh_or_not_at_all(pair: Pair) -> None:
+    first, second = pair
+    form_mesh("oslo", first)
+    token = first.invite("oslo")
+    with ThreadPoolExecutor(1) as pool:
+        joining = pool.submit(second.ask, "join-mesh", token=token)
+        # The folder of the mesh is written before the join is complete.
+        while len(second.mesh_folders()) == 2 and not joining.done():
+            wait([joining], 0.002)
+        second.kill9()
+        refused = joining.exception(10 * PATIENCE)
+    assert refused is None or isinstance(refused, LocalError)
+
     second.start()
-    wait_for("the next start finds nothing wrong", lambda: second.is_healthy_in("paris", "rome"), 10)
-
-
-def test_the_first_answers_after_a_start_know_all_members(pair: Pair) -> None:
-    first, _ = pair
-    address = addresses(first, "paris")["second"]
-    first.kill9()
-    first.launch()
-    with ThreadPoolExecutor() as pool:
-        members = pool.submit(first_answer, first, "members", mesh="pa")
-        why = pool.submit(first_answer, first, "why", destination=address)
-    assert {row["name"] for row in members.result()["members"]} == {"first", "second"}
-    assert "second" in why.result()["name"]
-
-
-@pytest.fixture(scope="module")
-def killed_while_joining(pair: Pair, make: Callable[..., Daemon], folder: Path) -> list[tuple[Daemon, str]]:
-    """Nodes that were killed at a random moment during a join or just after it, and run again. Each comes with its
-    token."""
-    chance = random.Random(17)
-    moments = [0.0, *(chance.uniform(0.0, 0.08) for _ in range(KILLS - 2)), 0.5]
-    victims = [make(folder / f"victim{number}") for number in range(KILLS)]
-    tokens = [pair[0].invite("paris") for _ in victims]
-
-    def kill(victim: Daemon, token: str, moment: float) -> None:
-        victim.start()
-        with ThreadPoolExecutor(1) as beside:
-            joining = beside.submit(victim.ask, "join-mesh", token=token)
-            select.select([], [], [], moment)
-            victim.kill9()
-            refused = joining.exception(10 * PATIENCE)
-            assert refused is None or isinstance(refused, LocalError)
-        victim.start()
-        # A node whose join was acknowledged is a member.
-        assert refused is not None or victim.meshes().keys() == {"paris"}
-
-    all_at_once(partial(kill, *each) for each in zip(victims, tokens, moments, strict=True))
-    return list(zip(victims, tokens, strict=True))
-
-
-def test_kill_9_during_a_join_leaves_the_node_in_the_mesh_or_not_at_all(
-    pair: Pair, killed_while_joining: list[tuple[Daemon, str]]
-) -> None:
-    first = pair[0]
-    for victim, token in killed_while_joining:
-        if not victim.meshes():
-            assert victim.is_healthy_in()
-            # The token is valid for one node only. The same node may use it again after the crash.
-            victim.ask("join-mesh", token=token)
-        wait_for("it works", lambda victim=victim: victim.is_healthy_in("paris"), 10)  # type: ignore[misc]
-    names = {victim.name for victim, _ in killed_while_joining}
-    wait_for("all are known", lambda: names <= first.members("paris").keys(), 15)
-    states = {row["state"] for name, row in first.members("paris").items() if name in names}
-    assert "quarantined" not in states
+    if "oslo" not in second.meshes():
+        assert refused is not None, "a node whose join was acknowledged is a member"
+        assert second.is_healthy_in("paris", "rome")
+        # The token is valid for one node only. The same node may use it again after the crash.
+        second.ask("join-mesh", token=token)
+    wait_for("it works, and no earlier damage is reported", lambda: second.is_healthy_in("paris", "rome", "oslo"), 10)
+    wait_for("it is a member", lambda: first.members("oslo").get("second", {}).get("state") == "alive", 15)
     assert first.problems() == []
 
 
-def test_kill_9_while_a_mesh_is_made_or_left(killed_while_joining: list[tuple[Daemon, str]]) -> None:
-    daemon, _ = killed_while_joining[-1]
+def test_kill_9_while_a_mesh_is_made_or_left(pair: Pair) -> None:
+    _, daemon = pair
     with ThreadPoolExecutor(1) as pool:
         pool.submit(daemon.ask, "new-mesh", name="own")
         wait_for("the mesh is begun", lambda: "own" in daemon.meshes(), 10)

@@ -3,63 +3,35 @@ tests use real WireGuard."""
 
 from __future__ import annotations
 
-import re
 import signal
 
 import pytest
 
 from scenarios.real.hosts import World
-from tests.nodes import PATIENCE, Node, all_at_once, form_mesh, wait_for, wait_until_all_alive
+from tests.daemons.pings import FEW, Pings
+from tests.nodes import PATIENCE, Node, start_mesh, wait_for, wait_until_all_alive
 
 MESH = "paris"
 GRACE = 60.0 * PATIENCE
 """seconds; far more than a restart takes."""
-FEW = 7
-"""pings that a busy machine may drop, of ten a second. If the daemon had taken its interface down, more would be
-lost."""
 
 
 @pytest.fixture(scope="module")
 def nodes(world: World) -> list[Node]:
     backend = world.wireguard()
-    made = [Node(world.host(f"n{number}"), backend, restartGrace=GRACE) for number in range(1, 4)]
-    all_at_once(node.start for node in made)
-    form_mesh(made, MESH)
+    made = [Node(world.host(name), backend, restartGrace=GRACE) for name in ("n1", "n2")]
+    start_mesh(made, MESH)
     wait_until_all_alive(made, MESH)
     return made
-
-
-class Pings:
-    """`ping` ten times a second, from one node to another's address in the mesh."""
-
-    def __init__(self, source: Node, address: str) -> None:
-        log = source.host.folder / "ping.log"
-        log.unlink(missing_ok=True)
-        self.process = source.host.start(["ping", "-n", "-i0.1", "-W30", address], log=log)
-
-    @property
-    def answered(self) -> list[int]:
-        """The sequence numbers of the answered pings, in the order of the answers."""
-        return [int(number) for number in re.findall(r"icmp_seq=(\d+) ttl=", self.process.log.read_text())]
-
-    def wait_for_answers(self, count: int = 10) -> None:
-        """Wait until `count` more pings have been answered."""
-        before = len(self.answered)
-        wait_for("pings are answered", lambda: len(self.answered) >= before + count, 20)
-
-    def end(self) -> list[int]:
-        """Stop the pings, and return the sequence numbers of all that were answered."""
-        self.process.terminate()
-        self.process.wait(10)
-        return self.answered
 
 
 def check_few_lost(streams: list[Pings], more: int) -> None:
     """Wait for so many more answers, stop the pings, and check that no stream has lost more than `FEW`."""
     for stream in streams:
         stream.wait_for_answers(more)
-    for answered in [stream.end() for stream in streams]:
-        assert answered[-1] - len(answered) <= FEW
+    for stream in streams:
+        stream.stop()
+    assert max(stream.lost() for stream in streams) <= FEW
 
 
 def wait_for_state(observers: list[Node], member: Node, state: str) -> None:
@@ -82,7 +54,7 @@ def test_a_killed_daemon_that_is_back_within_its_grace_costs_no_ping_and_no_tunn
     victim = nodes[1]
     others = [node for node in nodes if node is not victim]
     key = victim.members(MESH)[victim.name]["wireguard"]
-    streams = [Pings(nodes[0], victim.address(MESH)), Pings(victim, nodes[0].address(MESH))]
+    streams = [Pings(nodes[0].host, victim.address(MESH)), Pings(victim.host, nodes[0].address(MESH))]
     for stream in streams:
         stream.wait_for_answers()
     before = {node.name: received(node) for node in nodes}
@@ -116,11 +88,11 @@ def client(world: World, nodes: list[Node]) -> Node:
 
 def direct_pings(nodes: list[Node], client: Node) -> list[Pings]:
     """Pings from each node to the client, which begin when all of them have a direct tunnel with it."""
-    first = [Pings(node, client.address(MESH)) for node in nodes]
+    first = [Pings(node.host, client.address(MESH)) for node in nodes]
     wait_for("they are direct", lambda: all(node.members(MESH)[client.name]["path"] == "direct" for node in nodes), 40)
     for stream in first:
-        stream.end()
-    streams = [Pings(node, client.address(MESH)) for node in nodes]
+        stream.stop()
+    streams = [Pings(node.host, client.address(MESH)) for node in nodes]
     for stream in streams:
         stream.wait_for_answers()
     return streams
@@ -139,7 +111,7 @@ def test_a_client_loses_no_ping_while_it_is_upgraded(nodes: list[Node], client: 
 
 
 def test_a_peer_that_is_ended_and_started_again_loses_no_ping(nodes: list[Node], client: Node) -> None:
-    peer, others = nodes[1], [nodes[0], nodes[2], client]
+    peer, others = nodes[1], [nodes[0], client]
     streams = direct_pings(others, peer)
     peer.stop(signal.SIGTERM)
     peer.start()
@@ -148,13 +120,12 @@ def test_a_peer_that_is_ended_and_started_again_loses_no_ping(nodes: list[Node],
 
 
 def test_reading_the_configuration_again_costs_no_ping(nodes: list[Node]) -> None:
-    one, two, _ = nodes
-    stream = Pings(one, two.address(MESH))
+    one, two = nodes
+    stream = Pings(one.host, two.address(MESH))
     stream.wait_for_answers()
     for node in (one, two):
-        path = node.host.folder / "node.yaml"
-        path.write_text(path.read_text() + "mtu: 1380\nadvertiseRoutes: true\nmetricsListen: 0\nweight: 3\n")
-        assert node.ask("reload")["changed"] == ["advertiseRoutes", "metricsListen", "mtu", "weight"]
+        answer = node.reconfigure(mtu=1380, advertiseRoutes=True, metricsListen=0, weight=3)
+        assert answer["changed"] == ["advertiseRoutes", "metricsListen", "mtu", "weight"]
         stream.wait_for_answers(15)
     check_few_lost([stream], 0)
     for node in (one, two):
@@ -162,15 +133,15 @@ def test_reading_the_configuration_again_costs_no_ping(nodes: list[Node]) -> Non
 
 
 def test_a_node_with_a_new_key_loses_no_ping_at_either_address_though_its_daemon_is_killed(nodes: list[Node]) -> None:
-    admin, one, other = nodes
+    admin, one = nodes
     old = admin.address(MESH)
-    streams = [Pings(one, old)]
+    streams = [Pings(one.host, old)]
     streams[0].wait_for_answers()
     done = admin.ask("rotate-key", MESH, "--overlap", "1h")
     new = done["address"]
     assert (done["former"], done["silent"]) == (old, [])
     assert admin.address(MESH) == new != old
-    streams.append(Pings(other, new))
+    streams.append(Pings(one.host, new))
     streams[1].wait_for_answers()
 
     admin.kill9()

@@ -1,65 +1,42 @@
-"""Four meshes in a ring, joined by bridges: real daemons, real WireGuard, real packets from end to end.
+"""Three meshes in a ring, joined by bridges: real daemons, real WireGuard, real packets from end to end.
 
-When the bridge on the short path dies, packets take the long one, and none ever goes in a loop.
+When the bridge on the short path dies, packets take the long one, and none ever goes in a loop. A bridge whose
+packet filter drops what it forwards adds rules that let the meshes through.
 """
 
 from __future__ import annotations
 
-import sys
-from collections import Counter
-from collections.abc import Iterator, Mapping
-from pathlib import Path
-from typing import Any
+from collections.abc import Iterator
 
 import pytest
 
-from scenarios.real.hosts import Host, Process, World
-from tests.daemons.capture import OURS, READY, Seen
+from scenarios.real.hosts import World
+from tests.daemons.capture import OURS
+from tests.daemons.captures import Captures
+from tests.daemons.pings import Pings
 from tests.daemons.real_meshes import SETTLES, SOON, Meshes
-from tests.nodes import make_world, wait_for
+from tests.nodes import make_world, wait_for, wait_for_value
 
-ROOT = Path(__file__).parents[2]
-RING = {"east": ("a", "se", "ne"), "north": ("n", "ne", "nw"), "west": ("nw", "sw"), "south": ("sw", "se")}
-SHORT, LONG = ["ne"], ["se", "sw", "nw"]
+RING = {"east": ("a", "se", "ne"), "north": ("n", "ne", "sw"), "south": ("sw", "se")}
+SHORT = ["ne"]
+LONG = ["se", "sw"]
 SITE, SERVER = "2001:db8:1::/48", "2001:db8:1::80"
 """The network behind n, and the address of a server in it."""
-OFTEN = 0.05
-"""seconds between two pings, while the path changes."""
+FIREWALL = """
+flush ruleset
+table inet filter {
+  chain forward {
+    type filter hook forward priority 0; policy accept;
+    ct state established,related accept
+    tcp dport 22 accept
+    reject
+  }
+}
+"""
+BEFORE_REGULAR_CHECK = 12.0
+"""seconds. The regular check of the daemon would take longer."""
 HELD = 1.0
 """seconds for which a bridge has no route before it takes a longer one."""
-
-
-class Watched:
-    """Hosts with a capture on each."""
-
-    def __init__(self, hosts: Mapping[str, Host]) -> None:
-        self._taps: dict[str, Process] = {}
-        for name, host in hosts.items():
-            argv = [sys.executable, "-m", "tests.daemons.capture"]
-            self._taps[name] = host.start(argv, env={"PYTHONPATH": str(ROOT)}, log=host.folder / "capture.log")
-        for name, tap in self._taps.items():
-            wait_for(f"{name} captures", lambda tap=tap: tap.log.read_text().startswith(READY), 20)  # type: ignore[misc]
-
-    def seen(self, name: str) -> list[Seen]:
-        assert self._taps[name].running
-        return Seen.read(self._taps[name].log.read_text())
-
-    def circles(self) -> list[str]:
-        """Signs of loops: packets that passed an interface twice in the same direction, and packets whose hop limit ran
-        out."""
-        found: list[str] = []
-        for name in self._taps:
-            seen = self.seen(name)
-            twice = Counter(one.passage for one in seen)
-            found += [f"{name}: {passage}" for passage, times in twice.items() if times > 1]
-            found += [f"{name}: {one}" for one in seen if one.kind == "exceeded"]
-        return found
-
-
-def why(meshes: Meshes, address: str) -> Mapping[str, Any]:
-    """The answer of `smeg-cli why` on the node `a`."""
-    answer: Mapping[str, Any] = meshes.nodes["a"].call("why", destination=address)
-    return answer
 
 
 @pytest.fixture(scope="module")
@@ -91,9 +68,9 @@ def test_the_captures_show_a_loop() -> None:
             host.run(["sysctl", "-qw", "net.ipv6.conf.all.forwarding=1"])
         for host, to in ((one, other), (other, one)):
             host.run(["ip", "-6", "route", "add", "2001:db8::/32", "via", str(to.address(6))])
-        watched = Watched(hosts)
+        captures = Captures(hosts)
         one.run(["ping", "-c1", "-W1", "2001:db8::1"], check=False)
-        wait_for("the capture shows it", lambda: any("'request'" in each for each in watched.circles()), 10)
+        wait_for("the capture shows it", lambda: any("'request'" in each for each in captures.loops()), 10)
 
 
 def test_all_reach_each_other_at_each_address(ring: Meshes) -> None:
@@ -120,34 +97,72 @@ def test_packets_as_large_as_the_interface_takes_go_all_the_way(ring: Meshes) ->
 def test_traffic_takes_the_long_path_while_the_short_one_is_dead_and_never_loops(
     ring: Meshes,
 ) -> None:
-    meshes, watched = ring, Watched({name: node.host for name, node in ring.nodes.items()})
-    end = meshes.home("n")
-    meshes.wait_for_steps("a", end, [*SHORT, end])
-    meshes.wait_for_steps("n", meshes.home("a"), [*SHORT, meshes.home("a")])
-    meshes.all_reached(("a", "n"), SOON)
-    streams = [meshes.stream("a", end, OFTEN), meshes.stream("n", meshes.home("a"), OFTEN)]
+    captures = Captures({name: node.host for name, node in ring.nodes.items()})
+    start, end = ring.home("a"), ring.home("n")
+    ring.wait_for_steps("a", end, [*SHORT, end])
+    ring.wait_for_steps("n", start, [*SHORT, start])
+    streams = [Pings(ring.nodes["a"].host, end), Pings(ring.nodes["n"].host, start)]
 
-    meshes.power_off(*SHORT)
-    took = meshes.reached("a", "n", (SOON + HELD))
-    print(f"\nreached by the long way {took:.1f} s after the short one had died")
-    meshes.wait_for_steps("a", end, [*LONG, end])
-    reply = "reply", meshes.home("a")
-    wait_for("answers take it, too", lambda: reply in {(one.kind, one.destination) for one in watched.seen("sw")}, SOON)
+    ring.power_off(*SHORT)
+    ring.reached("a", "n", SOON + HELD)
+    ring.wait_for_steps("a", end, [*LONG, end])
+    reply = "reply", start
+    wait_for(
+        "answers take it, too", lambda: reply in {(one.kind, one.destination) for one in captures.seen("sw")}, SOON
+    )
 
-    meshes.power_off("sw")
-    took = wait_for("a knows that n is not reached", lambda: not why(meshes, end)["reached"], SOON)
-    print(f"\nknown {took:.1f} s after the last path had ended")
-    wait_for("it names the reason", lambda: "no member" in why(meshes, end)["problem"], SOON)
-    meshes.reached("a", "se", SOON)
+    ring.power_on(*SHORT)
+    ring.wait_for_steps("a", end, [*SHORT, end])
+    for stream in streams:
+        stream.wait_for_answers()
+        stream.stop()
+    assert sum(len(captures.seen(name)) for name in ring.nodes) > 100, "the captures work"
+    assert captures.loops() == []
 
-    meshes.power_on("sw", *SHORT)
-    took = meshes.wait_for_steps("a", end, [*SHORT, end])
-    meshes.reached("a", "n", SETTLES)
-    print(f"the short way is taken again {took:.1f} s after its bridge had been started")
 
-    lost = [len(stream.lost()) for stream in streams]
-    print(f"{lost} packets lost in each direction, one sent every {OFTEN} s")
-    counted = sum(len(watched.seen(name)) for name in meshes.nodes)
-    assert counted > 100, "captures see something"
-    print(f"{counted} passages captured")
-    assert watched.circles() == []
+def test_a_bridge_opens_its_packet_filter_after_each_reload_and_no_rule_stays_at_the_end(ring: Meshes) -> None:
+    bridge, end = ring.nodes["ne"], ring.home("n")
+    ring.power_off("sw")
+    ring.wait_for_steps("a", end, [*SHORT, end])
+
+    def own_rules() -> list[str]:
+        lines = bridge.host.run(["nft", "list", "ruleset"]).stdout.splitlines()
+        return sorted(line.strip() for line in lines if "smegmesh" in line)
+
+    rules = sorted(
+        rule
+        for mesh in ring.meshes_of("ne")
+        for rule in (
+            f'iifname "smeg-*" oifname "smeg-{mesh}" accept comment "smegmesh smeg-{mesh} from members"',
+            f'iifname "smeg-{mesh}" oifname "smeg-*" accept comment "smegmesh smeg-{mesh} to members"',
+        )
+    )
+    for _ in range(2):
+        bridge.host.run(["nft", "-f", "-"], input=FIREWALL)
+        wait_for_value("the rules", own_rules, rules, BEFORE_REGULAR_CHECK)
+    ring.reached("a", "n", SETTLES)
+    wait_for_value("the problems", bridge.problems, [], SETTLES)
+
+    bridge.kill9()
+    assert own_rules() == rules
+    bridge.start()
+    ring.reached("a", "n", SETTLES)
+    assert own_rules() == rules
+
+    bridge.reconfigure(packetFilter="leave")
+    wait_for_value("the rules", own_rules, [], BEFORE_REGULAR_CHECK)
+    wait_for_value("the problems", lambda: set(bridge.problems()), {"packet-filter"}, SETTLES)
+    assert not ring.pings("a", end)
+    bridge.reconfigure(packetFilter="manage")
+    ring.reached("a", "n", BEFORE_REGULAR_CHECK)
+    bridge.stop()
+    assert own_rules() == []
+
+    ring.power_off("ne")
+    wait_for("a knows that no path is left", lambda: "no member" in problem_of_path(ring, end), SETTLES)
+    ring.reached("a", "se", SOON)
+
+
+def problem_of_path(ring: Meshes, address: str) -> str:
+    """The reason that `smeg-cli why` gives on the node `a` if the address is not reached."""
+    return str(ring.nodes["a"].call("why", destination=address).get("problem"))

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from scenarios.real.hosts import Process
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 SERVER = """
@@ -27,6 +28,14 @@ for port in (80, 7000):
             threading.Thread(target=push, args=(listening.accept()[0],), daemon=True).start()
     threading.Thread(target=serve, daemon=port == 80).start()
 """
+READER = """
+import socket, sys
+connection = socket.create_connection((sys.argv[1], int(sys.argv[2])))
+print("connected", flush=True)
+while connection.recv(1):
+    pass
+"""
+PYTHON = (sys.executable, "-IS", "-c")
 RULES = """
 groups:
   servers: tag:server
@@ -48,10 +57,16 @@ class Team:
     """That of `web`."""
 
     def apply(self, text: str, *options: str) -> str:
-        return self.ada.host.run(["smeg-cli", "rules", "apply", "-", *options], input=text).stdout
+        return self.ada.cli_in_process("rules", "apply", "-", *options, input=text).stdout
 
     def enforced(self) -> bool:
-        return self.ada.cli("rules", "status", check=False).returncode == 0
+        return self.ada.cli_in_process("rules", "status", check=False).exit_code == 0
+
+    def connect(self, node: Node, port: int) -> Process:
+        """Open a connection to `web`. The program that reads from it ends with the connection."""
+        reader = node.host.start([*PYTHON, READER, self.address, str(port)], log=node.host.folder / f"{port}.log")
+        wait_for("it is connected", lambda: "connected" in reader.log.read_text(), 20)
+        return reader
 
 
 def outcome(node: Node, to: str, port: int) -> str:
@@ -59,14 +74,14 @@ def outcome(node: Node, to: str, port: int) -> str:
     program = f"""
 import socket
 try:
-    socket.create_connection(({to!r}, {port}), 2).recv(1)
+    socket.create_connection(({to!r}, {port}), 10).recv(1)
     print("connected")
 except ConnectionError:
     print("refused")
 except OSError:
     print("silent")
 """
-    return node.host.run([sys.executable, "-c", program]).stdout.strip()
+    return node.host.run([*PYTHON, program]).stdout.strip()
 
 
 @pytest.fixture(scope="module")
@@ -74,18 +89,15 @@ def team() -> Iterator[Team]:
     with make_world() as world:
         backend = world.wireguard()
         nodes = [Node(world.host(name), backend) for name in ("ada", "cy", "web")]
-        nodes.append(Node(world.host("dry"), "dry-run"))
-        all_at_once(node.start for node in nodes)
-        form_mesh(nodes, MESH)
-        nodes[2].host.start([sys.executable, "-c", SERVER])
-        yield Team(*nodes[:3], nodes[2].address(MESH))
+        start_mesh(nodes, MESH)
+        nodes[2].host.start([*PYTHON, SERVER])
+        yield Team(*nodes, nodes[2].address(MESH))
 
 
 def test_rules_decide_who_reaches_what(team: Team) -> None:
     wait_for("the server listens", lambda: outcome(team.cy, team.address, 7000) == "connected", 20)
-    team.ada.cli("grant", "web", "--tag", "server")
-    reading = f"import socket; s = socket.create_connection(({team.address!r}, 7000))\nwhile s.recv(1): pass"
-    open_connection = team.cy.host.start([sys.executable, "-c", reading])
+    team.ada.cli_in_process("grant", "web", "--tag", "server")
+    open_connection = team.connect(team.cy, 7000)
     assert "lose" in team.apply(RULES)
     wait_for("all members enforce the rules", team.enforced, 20)
     assert outcome(team.cy, team.address, 80) == "connected"
@@ -94,19 +106,19 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     self_test = f"from smeg.edges.system.echo import echoes; assert echoes({team.ada.address(MESH)!r}, 5)"
     team.cy.host.run([sys.executable, "-c", self_test])
     assert not team.cy.pings(team.ada.address(MESH))
-    assert "line 5" in team.ada.cli("why", "ada", "web", "--port", "7000").stdout
-    assert "no rule" in team.ada.cli("why", "cy", "web", "--port", "ssh").stdout
+    assert "line 5" in team.ada.cli_in_process("why", "ada", "web", "--port", "7000").stdout
+    assert "no rule" in team.ada.cli_in_process("why", "cy", "web", "--port", "ssh").stdout
     wait_for("the open connection ends", lambda: not open_connection.running, 10)
 
 
 def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
-    (team.ada.host.folder / "rules.yaml").write_bytes(f"# Büro{RULES}".encode("cp1252"))
-    assert "has no mistakes" in team.ada.cli("rules", "check", "rules.yaml").stderr
+    file = team.ada.host.folder / "rules.yaml"
+    file.write_bytes(f"# Büro{RULES}".encode("cp1252"))
+    assert "has no mistakes" in team.ada.cli_in_process("rules", "check", str(file)).stderr
 
 
 def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
-    assert team.web.daemon is not None
-    team.web.daemon.kill9()
+    team.web.kill9()
     assert outcome(team.cy, team.address, 7000) == "refused"
     team.web.host.run(["nft", "flush", "ruleset"])
     team.web.start()
@@ -117,8 +129,10 @@ def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
 
 
 def test_the_former_rules_come_back_without_a_confirmation(team: Team) -> None:
-    team.apply("allow: []", "--yes", "--confirm", "3s")
-    wait_for("nothing is allowed", lambda: outcome(team.ada, team.address, 80) == "refused", 20)
+    open_connection = team.connect(team.ada, 80)
+    team.apply("allow: []", "--yes", "--confirm", "4s")
+    # A new connection would show this only if it came before the former rules are back.
+    wait_for("nothing is allowed", lambda: not open_connection.running, 20)
     wait_for("the former rules are back", lambda: outcome(team.ada, team.address, 80) == "connected", 20)
-    team.ada.cli("rules", "remove")
+    team.ada.cli_in_process("rules", "remove")
     wait_for("everybody reaches everything", lambda: outcome(team.cy, team.address, 7000) == "connected", 20)

@@ -15,16 +15,16 @@ from tests.nodes import PATIENCE, Node
 MANAGER = """
 import os, signal, socket, subprocess, sys
 
-with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as hears:
-    hears.bind("notify")
+with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+    manager.bind("notify")
     environment = {**os.environ, "NOTIFY_SOCKET": os.path.abspath("notify")}
     daemon = subprocess.Popen(["smeg-node", "--config", "node.yaml"], env=environment)
-    print(hears.recv(100).decode())
+    print(manager.recv(100).decode())
     for address in sys.argv[1:]:
         with socket.socket(socket.AF_INET6) as service:
             service.bind((address, 0))
     daemon.send_signal(signal.SIGINT)
-    print(hears.recv(100).decode())
+    print(manager.recv(100).decode())
     sys.exit(daemon.wait())
 """
 """Starts the daemon like systemd does for `Type=notify`. When the daemon is ready, it binds these addresses, like a
@@ -48,8 +48,8 @@ def test_a_state_reaches_the_socket_of_the_service_manager(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, name: str
 ) -> None:
     name = name.format(tmp_path)
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as hears:
-        hears.bind(name.replace("@", "\0"))
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(name.replace("@", "\0"))
         monkeypatch.setenv("NOTIFY_SOCKET", name)
         notify("READY=1")
-        assert hears.recv(100) == b"READY=1"
+        assert manager.recv(100) == b"READY=1"

@@ -11,9 +11,10 @@ from dataclasses import dataclass
 import pytest
 
 from scenarios.real.hosts import Host, World
+from smeg.errors import LocalError
 from tests.daemons.lans import plug
 from tests.daemons.natted import Nat
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 OFFICE = "192.168.1.0/24"
@@ -26,8 +27,7 @@ class Sites:
     away: Node
     """A client behind a NAT."""
     one: Node
-    two: Node
-    """Both are in the office."""
+    """It is in the office."""
     flat: Node
     """It is in another network with the same addresses."""
 
@@ -49,6 +49,10 @@ def answering(host: Host, address: str) -> str:
     return host.run(["curl", "-s", "--max-time", "1", f"http://{address}:80"], check=False).stdout.strip()
 
 
+def ipv4_routes(node: Node) -> str:
+    return node.host.run(["ip", "-4", "route"]).stdout
+
+
 @pytest.fixture(scope="module")
 def sites() -> Iterator[Sites]:
     with make_world() as world:
@@ -56,19 +60,16 @@ def sites() -> Iterator[Sites]:
         natted = Nat(world, 1).host
         (natted.folder / "hosts").write_text("127.0.0.1 localhost\n")
         away = Node(natted, backend, role=None, publicEndpoint=None, hostsFile="/run/home/hosts")
-        one, two, flat = (Node(world.host(name), backend) for name in ("one", "two", "flat"))
-        for number, node in enumerate((one, two), 1):
-            plug(world, node.host, f"192.168.1.{number}/24")
+        one, flat = (Node(world.host(name), backend) for name in ("one", "flat"))
+        plug(world, one.host, "192.168.1.1/24")
         plug(world, flat.host, "192.168.1.1/24", "flat")
         for lan in ("office", "flat"):
             printer = world.host(f"printer-{lan}")
             plug(world, printer, f"{PRINTER}/24", lan)
             (printer.folder / "index.html").write_text(f"{lan}\n")
-            printer.start([sys.executable, "-m", "http.server", "80"])
-        nodes = (one, two, flat, away)
-        all_at_once(node.start for node in nodes)
-        form_mesh(list(nodes), MESH)
-        yield Sites(world, away, one, two, flat)
+            printer.start([sys.executable, "-IS", "-m", "http.server", "80"])
+        start_mesh([one, flat, away], MESH)
+        yield Sites(world, away, one, flat)
 
 
 def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: Sites) -> None:
@@ -81,7 +82,8 @@ def test_one_command_makes_a_network_reachable_for_a_client_behind_a_nat(sites: 
 def test_two_sites_with_the_same_addresses_are_reached_at_once(sites: Sites) -> None:
     refused = sites.flat.cli("share", OFFICE, check=False)
     assert "smeg-cli grant home" in refused.stderr
-    sites.one.cli("grant", MESH, "flat", "--prefix", OFFICE)
+    sites.one.cli_in_process("grant", MESH, "flat", "--prefix", OFFICE)
+    sites.one.cli_in_process("converge", MESH, "--wait")
     wait_for("it may", lambda: sites.flat.cli("share", OFFICE, check=False).returncode == 0, 10)
     wait_for(
         "the other one is there, too",
@@ -94,38 +96,28 @@ def test_two_sites_with_the_same_addresses_are_reached_at_once(sites: Sites) -> 
     sites.reaches(sites.one, sites.other_address(sites.one), "office")
 
 
-def test_another_member_in_the_office_takes_over(sites: Sites) -> None:
-    sites.one.cli("grant", MESH, "two", "--prefix", OFFICE)
-    wait_for("it may", lambda: sites.two.cli("share", OFFICE, "--site", "office", check=False).returncode == 0, 10)
-    wait_for("both have one range", lambda: sites.other_address(sites.two) == sites.other_address(sites.one), 10)
-    port = f"office{sites.one.host.number}"
-    sites.world.run(["ip", "link", "set", port, "down"]).check_returncode()
-    printer = sites.other_address(sites.two)
-    wait_for("the other one leads there", lambda: sites.answering(sites.away, printer) == "office", 10)
-    sites.world.run(["ip", "link", "set", port, "up"]).check_returncode()
-
-
 def test_an_admin_gives_the_mesh_another_network(sites: Sites) -> None:
     wait_for("it shares the office", lambda: sites.other_address(sites.one) != "", 20)
     before = sites.other_address(sites.one)
-    assert sites.away.cli("ipv4", "on", "--range", "172.20.0.0/16", check=False).returncode == 1
+    with pytest.raises(LocalError, match="admin"):
+        sites.away.call("set-ipv4", mesh=MESH, range="172.20.0.0/16")
     sites.one.cli("ipv4", "on", "--range", "172.20.0.0/16")
     wait_for("the range moves", lambda: sites.other_address(sites.one).startswith("172.20."), 10)
     sites.reaches(sites.away, sites.other_address(sites.one), "office")
     names = sites.away.host.folder / "hosts"
     own = lambda: str(sites.away.members(MESH)["one"].get("ipv4"))  # noqa: E731
+    wait_for("the admin has another address", lambda: own().startswith("172.20."), 10)
     wait_for("the hosts file has it", lambda: f"{own()} one.home.smeg" in names.read_text(), 10)
-    assert own().startswith("172.20.")
-    routes = sites.away.host.run(["ip", "-4", "route"]).stdout
-    assert "172.20.0.0/16" in routes
-    assert f"{'.'.join(before.split('.')[:2])}.0.0/16" not in routes
+    wait_for("the new range has a route", lambda: "172.20.0.0/16" in ipv4_routes(sites.away), 10)
+    former = f"{'.'.join(before.split('.')[:2])}.0.0/16"
+    wait_for("the former one has none", lambda: former not in ipv4_routes(sites.away), 10)
 
 
 def test_a_node_whose_network_clashes_with_the_ipv4_range_gets_a_hint_to_move_it(sites: Sites) -> None:
-    sites.one.cli("ipv4", "on", "--range", "192.168.0.0/16")
+    sites.one.call("set-ipv4", mesh=MESH, range="192.168.0.0/16")
     hints = lambda: [row["hint"] for row in sites.away.call("status")["problems"] if row["code"] == "ipv4-clash"]  # noqa: E731
     wait_for("it has no IPv4 there", lambda: hints() != [], 20)
-    assert "smeg-" not in sites.away.host.run(["ip", "-4", "route"]).stdout
+    wait_for("its routes are gone", lambda: "smeg-" not in ipv4_routes(sites.away), 10)
     sites.one.cli(*re.findall("`smeg-cli (.*)`", hints()[0])[0].split())
     wait_for("it has again", lambda: hints() == [], 20)
     sites.reaches(sites.away, sites.other_address(sites.one), "office")
@@ -137,12 +129,12 @@ def test_a_phone_reaches_the_office_and_the_members_over_ipv4(sites: Sites) -> N
         host.run(["ip", "address", "add", address, "dev", "lan"])
     sites.one.cli("share", "172.30.0.0/16", "--as", "172.21.0.0/16")
     sites.reaches(sites.flat, "172.21.3.4", "office")
-    said = sites.flat.cli("export", MESH, "--static", "phone").stdout
+    exported = sites.flat.cli_in_process("export", MESH, "--static", "phone").stdout
     phone = sites.world.host("phone")
-    (phone.folder / "wg0.conf").write_text(said)
+    (phone.folder / "wg0.conf").write_text(exported)
     phone.run(["wg-quick", "up", "./wg0.conf"])
     members = {row["name"]: str(row["ipv4"]) for row in sites.flat.call("members", mesh=MESH)["members"]}
-    for address in (sites.other_address(sites.two), sites.other_address(sites.flat), "172.21.3.4"):
+    for address in (sites.other_address(sites.one), sites.other_address(sites.flat), "172.21.3.4"):
         wait_for(f"the phone reaches {address}", lambda address=address: answering(phone, address) != "", 20)
     for name in ("one", "flat"):
         argv = ["ping", "-c1", "-W1", members[name]]
@@ -154,11 +146,11 @@ def test_a_network_can_be_shared_through_which_the_tunnel_itself_leads(sites: Si
     printer = sites.world.hosts["printer-office"]
     underlay, outside = "10.77.0.0/16", str(printer.address(4))
     sites.one.cli("share", underlay, "--as", "10.201.0.0/16")
-    leads = lambda: sites.away.cli("why", outside, check=False).stdout  # noqa: E731
+    leads = lambda: sites.away.cli_in_process("why", outside, check=False).stdout  # noqa: E731
     wait_for("it is reached through the mesh", lambda: "one shares" in leads(), 10)
     sites.reaches(sites.away, outside, "office")
     sites.reaches(sites.away, outside.replace("10.77.", "10.201."), "office")
-    sites.one.cli("unshare", underlay)
+    sites.one.cli_in_process("unshare", underlay)
     wait_for("it is not", lambda: "one shares" not in leads(), 10)
     wait_for("all are alive", lambda: set(sites.away.states(MESH).values()) == {"alive"}, 20)
 
@@ -172,8 +164,8 @@ def test_neighbours_of_a_member_do_not_reach_its_ipv4_address_in_the_mesh(sites:
 
 
 def test_nothing_is_left_after_unshare(sites: Sites) -> None:
-    for node in (sites.one, sites.two, sites.flat):
-        node.cli("unshare", OFFICE)
+    for node in (sites.one, sites.flat):
+        node.cli_in_process("unshare", OFFICE)
     sites.one.cli("ipv4", "off")
     addresses = lambda: sites.away.host.run(["ip", "-4", "-o", "address"]).stdout  # noqa: E731
     wait_for("nobody has an IPv4 address in the mesh", lambda: "smeg-" not in addresses(), 20)

@@ -9,7 +9,7 @@ import pytest
 
 from smeg.edges.system.short_names import search_domains
 from tests.daemons.fresh import fresh
-from tests.nodes import Node, all_at_once, form_mesh, make_world, wait_for
+from tests.nodes import Node, make_world, start_mesh, wait_for
 
 MESH = "home"
 DNSMASQ = """no-resolv
@@ -37,8 +37,7 @@ def test_a_short_name_of_another_host_keeps_its_meaning_also_when_the_search_dom
         host.start(["dnsmasq", "--keep-in-foreground", "--conf-file=dnsmasq.conf", "--log-facility=-"])
         one = Node(host, "dry-run", hostsFile="/etc/hosts")
         db = Node(world.host("db"), "dry-run")
-        all_at_once(node.start for node in (one, db))
-        form_mesh([one, db], MESH)
+        start_mesh([one, db], MESH)
         db.call("put-alias", mesh=MESH, alias="mail")
         one.call("put-alias", mesh=MESH, alias="nas")
         members = {"mail": db.address(MESH), "db": db.address(MESH), "nas": one.address(MESH)}

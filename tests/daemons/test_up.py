@@ -29,6 +29,14 @@ with socket.create_server(("::", 51800), family=socket.AF_INET6):
 """
 PUBLIC = "2fff::2"
 """A global address that belongs to nobody."""
+RENTED = f"ip -4 address flush dev eth0; ip address add {PUBLIC}/64 dev eth0 nodad; ip -6 route add default dev eth0"
+ONLY_HOSTS_WRITABLE = """
+cp /etc/hosts /run/hosts
+mount -o remount,bind,ro /etc
+mount --bind /run/hosts /etc/hosts
+mount -o remount,bind,ro /var/log
+"""
+"""In some containers, `/etc/hosts` is the only file in `/etc` that can be written."""
 
 
 @pytest.fixture
@@ -44,29 +52,15 @@ def cli(host: Host, *argv: str, status: int = 0) -> Any:
     return json.loads(done.stdout)
 
 
-def test_it_says_how_to_open_a_firewall_that_keeps_others_out(world: World) -> None:
-    one, two = fresh(world, "one"), fresh(world, "two")
-    one.run(["nft", "-f", "-"], input=FIREWALL)
-    made = cli(one, "up")
-    assert len(made["closed"]) == 3
-    for command in made["closed"]:
-        one.run(["sh", "-c", command])
-    # This host gets a public address, like a rented machine. A machine at home is not told to open its firewall,
-    # because its router keeps others out anyway.
-    two.run(["sh", "-ec", f"""ip -4 address flush dev eth0; ip address add {PUBLIC}/64 dev eth0 nodad
-ip -6 route add default dev eth0"""])  # fmt: skip
-    two.run(["nft", "-f", "-"], input=FIREWALL)
-    code = made["next"].split()[-1].partition("@")[0]
-    joined = cli(two, "up", f"{code}@[{one.address(6)}]")
-    assert (joined["reached"], len(joined["closed"])) == (["one"], 2)
-    assert cli(one, "up")["closed"] == []
-
-
 def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_none_is_made_by_accident(
     world: World,
 ) -> None:
     one, two = fresh(world, "one"), fresh(world, "two")
+    one.run(["nft", "-f", "-"], input=FIREWALL)
     made = cli(one, "up")
+    assert len(made["closed"]) == 3, "the commands that open the firewall"
+    for command in made["closed"]:
+        one.run(["sh", "-c", command])
     assert (made["mesh"]["name"], made["started"], made["did"]) == ("home", True, "made")
     command, *arguments = made["next"].split()
     assert command == "smeg-cli"
@@ -78,36 +72,47 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     two.run(["ping", "-c1", "one"])
     wait_for("it is known by name", lambda: one.run(["ping", "-c1", "two.home.smeg"], check=False).returncode == 0, 10)
 
-    cli(one, "evict", "two")
+    ask_daemon(one, "evict", mesh="home", node="two")
     ended = ["test", "-e", "/var/lib/smegmesh/ended.json"]
     wait_for("the mesh has ended there", lambda: two.run(ended, check=False).returncode == 0, 30)
     assert cli(two, "up", status=1)["error"]["code"] == "evicted"
-    said = cli(two, "members", status=1)["error"]
-    assert (said["code"], "an admin evicted this node" in said["message"]) == ("unknown-mesh", True)
+    error = cli(two, "members", status=1)["error"]
+    assert (error["code"], "an admin evicted this node" in error["message"]) == ("unknown-mesh", True)
     cli(two, "service", "remove")
     assert cli(two, "up", status=1)["error"]["code"] == "evicted", "also after a restart"
     own = cli(two, "up", "--mesh", "home")
     assert own["did"] == "made"
     # Somebody may join with this invitation, so the mesh does not count as made by mistake.
-    cli(two, "invite", "home")
-    other = cli(two, "up", cli(one, "invite", "--code")["code"])
-    assert (other["reached"], other["alone"]) == (["one"], [own["mesh"]["id"]])
-    said = cli(two, "members", status=2)["error"]["message"]
-    assert all(mesh["mesh"]["id"][:12] in said for mesh in (own, other)), "two meshes of one name are told apart"
+    ask_daemon(two, "invite", mesh="home")
 
-
-def test_a_second_up_reports_the_state_and_restarts_a_daemon_that_has_ended(world: World) -> None:
-    one = fresh(world, "one")
-    first = cli(one, "up", "--name", "web")
-    assert cli(one, "members")["members"][0]["name"] == "web"
+    # This host gets a public address, like a rented machine. A machine at home gets no advice to open its firewall,
+    # because its router keeps others out anyway.
+    two.run(["sh", "-ec", RENTED])
+    two.run(["nft", "-f", "-"], input=FIREWALL)
     again = cli(one, "up")
-    assert (again["address"], again["already"], again["started"]) == (first["address"], True, False)
-    one.run(["sh", "-c", "cd /etc/smegmesh && cp node.yaml right.yaml && echo 'mtu: 3' >> node.yaml"])
+    assert (again["address"], again["already"], again["started"], again["closed"]) == (made["address"], True, False, [])
+    code = again["next"].split()[-1].partition("@")[0]
+    other = cli(two, "up", f"{code}@[{one.address(6)}]")
+    assert (other["reached"], other["alone"]) == (["one"], [own["mesh"]["id"]])
+    assert len(other["closed"]) == 3, "the commands that open the firewall for two meshes"
+    error = cli(two, "members", status=2)["error"]["message"]
+    assert all(mesh["mesh"]["id"][:12] in error for mesh in (own, other)), "two meshes of one name are told apart"
+
+
+def test_in_a_container_a_second_up_restarts_a_daemon_that_has_ended(world: World) -> None:
+    one = fresh(world, "one")
+    one.run(["sh", "-ec", ONLY_HOSTS_WRITABLE])
+    first = cli(one, "up", "--name", "web")
+    assert cli(one, "config", "check")["file"] == "/var/lib/smegmesh/node.yaml"
+    wait_for("its name is known", lambda: "web.home.smeg" in one.run(["cat", "/etc/hosts"]).stdout, 10)
+
+    one.run(["sh", "-c", "cd /var/lib/smegmesh && cp node.yaml right.yaml && echo 'mtu: 3' >> node.yaml"])
     assert cli(one, "service", "restart", status=1)["error"]["code"] == "bad-configuration"
-    one.run(["mv", "/etc/smegmesh/right.yaml", "/etc/smegmesh/node.yaml"])
-    assert cli(one, "status")["healthy"], "a mistake in the file does not end the daemon"
+    one.run(["mv", "/var/lib/smegmesh/right.yaml", "/var/lib/smegmesh/node.yaml"])
+    assert ask_daemon(one, "status")["healthy"], "a mistake in the file does not end the daemon"
+
     assert cli(one, "service", "remove")["removed"]
-    with one.converse([sys.executable, "-c", LISTEN]) as other:
+    with one.converse([sys.executable, "-IS", "-c", LISTEN]) as other:
         assert other.stdout is not None
         other.stdout.readline()
         assert "gossipPort" in cli(one, "up", status=1)["error"]["hint"], "the daemon's own"
@@ -118,24 +123,13 @@ def test_a_second_up_reports_the_state_and_restarts_a_daemon_that_has_ended(worl
     wait_for("it is called so", lambda: ask_daemon(one, "members", mesh="home")["members"][0]["name"] == "shop", 15)
 
 
-HOSTS_ONLY = "cp /etc/hosts /run/hosts; mount -o remount,bind,ro /etc; mount --bind /run/hosts /etc/hosts"
-"""In some containers, `/etc/hosts` is the only file in `/etc` that can be written."""
-
-
-@pytest.mark.parametrize(
-    "read_only",
-    [
-        pytest.param(HOSTS_ONLY, id="container"),
-        pytest.param("mount -o remount,bind,ro /etc", id="image", marks=pytest.mark.long),
-    ],
-)
-def test_it_works_where_etc_cannot_be_written(world: World, read_only: str) -> None:
+@pytest.mark.long
+def test_it_works_where_nothing_in_etc_can_be_written(world: World) -> None:
     host = fresh(world, "one")
-    host.run(["sh", "-ec", f"{read_only}; mount -o remount,bind,ro /var/log"])
+    host.run(["sh", "-ec", "mount -o remount,bind,ro /etc; mount -o remount,bind,ro /var/log"])
     cli(host, "up", "--name", "web")
     assert cli(host, "config", "check")["file"] == "/var/lib/smegmesh/node.yaml"
     cli(host, "service", "restart")
     assert cli(host, "up", "--role", "peer")["already"]
     assert cli(host, "status")["name"] == "web"
-    assert read_only != HOSTS_ONLY or "web.home.smeg" in host.run(["cat", "/etc/hosts"]).stdout
     assert cli(host, "service", "remove")["removed"]

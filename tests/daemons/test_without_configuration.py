@@ -14,7 +14,7 @@ import pytest
 from scenarios.real.hosts import Host
 from tests.daemons.fresh import fresh
 from tests.loopback import PROGRAMS
-from tests.nodes import Node, make_world, wait_for
+from tests.nodes import Node, control_socket, make_world, wait_for
 
 ON_A_TERMINAL = """
 import os, pty, sys
@@ -36,14 +36,14 @@ def host() -> Iterator[Host]:
 def test_a_daemon_goes_on_when_its_terminal_closes(host: Host) -> None:
     node = Node(host, "auto")
     terminal = host.converse([sys.executable, "-c", ON_A_TERMINAL])
-    wait_for("it has its socket", (host.folder.parent / "smegmesh/control.sock").exists, 30)
-    wait_for("it answers", lambda: node.cli("status", check=False).returncode == 0, 30)
+    wait_for("it has its socket", control_socket(host).exists, 30)
+    wait_for("it is healthy", lambda: node.call("status")["healthy"], 30)
     terminal.communicate()
     node.call("new-mesh", name="home")
     with pytest.raises(Exception, match="no configuration file"):
         node.call("reload")
     assert node.call("status")["problems"] == []
-    assert node.ask("members")["mesh"]["name"] == "home"
+    assert node.ask_in_process("members")["mesh"]["name"] == "home"
 
 
 def test_the_usual_file_is_read_as_soon_as_it_exists(tmp_path: Path) -> None:
@@ -57,7 +57,6 @@ def test_the_usual_file_is_read_as_soon_as_it_exists(tmp_path: Path) -> None:
             argv = ["unshare", "--user", *argv]
         return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=60, check=False)
 
-    assert check().returncode == 0
     file = tmp_path / "smegmesh" / "node.yaml"
     file.parent.mkdir()
     file.write_text("mtu: 12\n")

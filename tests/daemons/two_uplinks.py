@@ -12,15 +12,14 @@ from __future__ import annotations
 import sys
 from functools import partial
 from ipaddress import IPv6Network
-from pathlib import Path
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.addresses import overlay_prefix
 from smeg.model.load_sharing import shards
+from tests.daemons import ping_responder
 from tests.daemons.real_meshes import Meshes
 from tests.nodes import all_at_once
 
-ROOT = Path(__file__).parents[2]
 MESH = "porto"
 EXITS = ("x1", "x2")
 NEAR = "near"
@@ -50,13 +49,13 @@ class TwoUplinks:
             self.outside.run(["ip", "address", "add", f"{site}/128", "dev", "lo"])
         self.outside.run(["sysctl", "-qw", "net.ipv6.icmp.echo_ignore_all=1"])
         links = [f"down{number}" for number, _ in enumerate(EXITS, start=1)]
-        argv = [sys.executable, "-m", "tests.daemons.ping_responder", *links]
-        self.outside.start(argv, env={"PYTHONPATH": str(ROOT)}, log=self.outside.folder / "answering.log")
+        argv = [sys.executable, "-IS", ping_responder.__file__, *links]
+        self.outside.start(argv, log=self.outside.folder / "answering.log")
         if probe:
-            self.outside.start([sys.executable, "-c", _SERVER % PROBED])
+            self.outside.start([sys.executable, "-IS", "-c", _SERVER % PROBED])
         self.meshes.form()
         near_node = self.meshes.nodes[NEAR]
-        (row,) = near_node.ask("list-meshes")["meshes"]
+        (row,) = near_node.call("list-meshes")["meshes"]
         for number, _ in enumerate(EXITS, start=1):
             self._outside("route", "add", str(overlay_prefix(row["id"])), *self._back(number))
 
@@ -111,10 +110,10 @@ class TwoUplinks:
         """The exit that packets to each site really take, from `traceroute`."""
         found: dict[str, str] = {}
 
-        def look(site: str) -> None:
+        def trace(site: str) -> None:
             found[site] = self.meshes.names(self.meshes.trace(NEAR, site))[0]
 
-        all_at_once(partial(look, site) for site in SITES)
+        all_at_once(partial(trace, site) for site in SITES)
         return found
 
     def reaches_all(self) -> bool:

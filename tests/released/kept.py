@@ -21,8 +21,8 @@ def each(part: str) -> list[tuple[int, str]]:
 def put_state(number: int, name: str, folder: Path) -> None:
     """Restore the state folder that the host `name` had in this release."""
     folder.mkdir(mode=0o700)
-    for place, content in RELEASES[number]["states"][name].items():
-        path = folder / place
+    for relative, content in RELEASES[number]["states"][name].items():
+        path = folder / relative
         for parent in reversed(path.relative_to(folder).parents[:-1]):
             (folder / parent).mkdir(mode=0o700, exist_ok=True)
         path.write_bytes(bytes.fromhex(content))

@@ -34,6 +34,14 @@ KEYS: Mapping[str, Mapping[str, object]] = {
 """The configuration keys of single hosts, in addition to those that all hosts have."""
 PATIENCE = float(os.environ.get("SMEG_PATIENCE", "1"))
 """The factor by which deadlines are extended on a slow machine."""
+RUN_ALL = """
+import json, sys
+from click.testing import CliRunner
+from smeg.cli.main import main
+results = [CliRunner().invoke(main, ["--json", *argv], catch_exceptions=False) for argv in json.load(sys.stdin)]
+json.dump([(result.exit_code, result.stdout) for result in results], sys.stdout)
+"""
+"""Runs several commands of `smeg-cli`, which it loads only once."""
 
 
 def until(what: str, holds: Callable[[], bool], seconds: float = 180.0) -> None:
@@ -88,6 +96,16 @@ class Node:
         assert done.returncode in (0, 3), f"{self.host.name}: {argv[0]}: {done.stderr}"
         return json.loads(done.stdout) if done.stdout else None
 
+    def run_all(self, *commands: tuple[str, ...]) -> list[tuple[int, str]]:
+        """The exit status and the output of each command."""
+        done = self.host.run(["python", "-c", RUN_ALL], env=self.env, input=json.dumps(commands), timeout=240)
+        return json.loads(done.stdout)
+
+    def do(self, *commands: tuple[str, ...]) -> None:
+        """Run commands that have to succeed."""
+        for argv, (status, stdout) in zip(commands, self.run_all(*commands), strict=True):
+            assert status in (0, 3), f"{self.host.name}: {argv[0]}: {stdout}"
+
     def call(self, command: str, **arguments: object) -> Any:
         """Ask the daemon without `smeg-cli`. This is for polling, where a process for each question costs too much."""
         return call(self.host.folder.parent / "smegmesh/control.sock", command, arguments, 60 * PATIENCE)
@@ -115,13 +133,15 @@ def play(nodes: Mapping[str, Node]) -> None:
         *(lambda node=node, mesh=mesh, admin=admin: node.join(mesh, admin)
           for node in (two, five) for mesh, admin in (("home", one), ("work", three))),
     )  # fmt: skip
-    three.ask("put-alias", "home", "web")
-    three.ask("put-description", "home", "the shop's front end")
-    three.ask("set-service", "home", "http", "--port", "80", "--text", "path=/")
-    three.ask("set-service", "home", "dns", "--port", "53", "--protocol", "udp")
-    three.ask("export", "home", "--static", "phone", "--expires", "3650d")
-    three.ask("export", "home", "--static", "tablet", "--expires", "3650d")
-    three.ask("evict", "work", "five", "--reason", "lost")
+    three.do(
+        ("put-alias", "home", "web"),
+        ("put-description", "home", "the shop's front end"),
+        ("set-service", "home", "http", "--port", "80", "--text", "path=/"),
+        ("set-service", "home", "dns", "--port", "53", "--protocol", "udp"),
+        ("export", "home", "--static", "phone", "--expires", "3650d"),
+        ("export", "home", "--static", "tablet", "--expires", "3650d"),
+        ("evict", "work", "five", "--reason", "lost"),
+    )
     one.ask("evict", "home", "five", "--reason", "lost")
     side_by_side(lambda: settle(one, "home", 4), lambda: settle(two, "work", 2))
 
@@ -161,21 +181,21 @@ COUNTERS = frozenset({"dropped", "set"})
 """Fields whose value is an object with data as its keys."""
 
 
-def answers(nodes: Iterable[Node], tour: Iterable[tuple[str, ...]] = TOUR) -> dict[str, dict[str, Any]]:
+def answers(nodes: Iterable[Node], tour: tuple[tuple[str, ...], ...] = TOUR) -> dict[str, dict[str, Any]]:
     """For each command of the tour, how it ends (its exit status, and the code of an error), and the fields in the
     answers of all nodes with their types."""
     found: dict[str, dict[str, Any]] = {" ".join(argv): {"ends": set(), "fields": {}} for argv in tour}
 
     def ask(node: Node) -> None:
-        for argv in tour:
-            done, known = node.cli("--json", *argv), found[" ".join(argv)]
+        for argv, (status, stdout) in zip(tour, node.run_all(*tour), strict=True):
+            known = found[" ".join(argv)]
             # `watch` prints one JSON document on each line. All other commands print a single indented one.
-            texts = done.stdout.splitlines() if done.stdout.startswith('{"') else [done.stdout]
+            texts = stdout.splitlines() if stdout.startswith('{"') else [stdout]
             documents = [json.loads(text) for text in texts]
-            code = documents[0]["error"]["code"] if done.returncode == 1 else ""
-            known["ends"].add(f"{done.returncode} {code}".strip())
-            for place, type_ in shape(documents):
-                known["fields"].setdefault(place, set()).add(type_)
+            code = documents[0]["error"]["code"] if status == 1 else ""
+            known["ends"].add(f"{status} {code}".strip())
+            for path, type_ in shape(documents):
+                known["fields"].setdefault(path, set()).add(type_)
 
     side_by_side(*(lambda node=node: ask(node) for node in nodes))
     return found
@@ -210,11 +230,13 @@ TOUR_2 = (
 def administer(nodes: Mapping[str, Node]) -> None:
     """Continue after `play`: `two` becomes an admin of `home`, and `four` gets a new WireGuard key there."""
     one, two, four = (nodes[name] for name in ("one", "two", "four"))
-    one.ask("admin", "add", "home", "two")
-    one.ask("admin", "add", "home", "three")
-    one.ask("admin", "remove", "home", "three")
-    one.ask("grant", "home", "four", "--exit", "--prefix", "2001:db8:9::/48")
-    one.ask("revoke", "home", "four", "--exit")
+    one.do(
+        ("admin", "add", "home", "two"),
+        ("admin", "add", "home", "three"),
+        ("admin", "remove", "home", "three"),
+        ("grant", "home", "four", "--exit", "--prefix", "2001:db8:9::/48"),
+        ("revoke", "home", "four", "--exit"),
+    )
     until("two can invite", lambda: two.cli("invite", "home", "--expires", "3650d").returncode == 0)
     cancelled = one.ask("invite", "home", "--uses", "7", "--expires", "3650d")
     (row,) = (row for row in one.ask("list-tokens", "home")["tokens"] if row["uses"] == 7)
@@ -222,12 +244,11 @@ def administer(nodes: Mapping[str, Node]) -> None:
     one.ask("cancel-token", "home", row["id"])
     four.ask("rotate-key", "home", "--overlap", "30d")
     (one.host.folder / "passphrase").write_text(PASSPHRASE)
-    for argv in (
-        ("backup", "one.backup", "--config", "node.yaml"),
-        ("root", "export", "home", "home.root"),
-    ):
-        one.ask(*argv, "--passphrase-file", "passphrase")
-    one.ask("history", "home", "--export", "home.history")
+    one.do(
+        ("backup", "one.backup", "--config", "node.yaml", "--passphrase-file", "passphrase"),
+        ("root", "export", "home", "home.root", "--passphrase-file", "passphrase"),
+        ("history", "home", "--export", "home.history"),
+    )
 
 
 def files(node: Node) -> dict[str, str]:

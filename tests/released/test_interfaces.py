@@ -107,8 +107,8 @@ def lacking(of: dict[str, Any], before: dict[str, Any], today: dict[str, Any], a
     return found
 
 
-def content(said: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    return {kind: one.get("schema", {}) for kind, one in said.get("content", {}).items()}
+def content(part: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    return {kind: one.get("schema", {}) for kind, one in part.get("content", {}).items()}
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -117,7 +117,7 @@ def test_the_api_answers_on_each_path_as_it_did(release: int) -> None:
     operations = [(path, *operation) for path, found in document["paths"].items() for operation in found.items()]
     for path, method, before in operations:
         today = openapi_today()["paths"][path][method]
-        old, new = ({(one["in"], one["name"]): one for one in said.get("parameters", ())} for said in (before, today))
+        old, new = ({(one["in"], one["name"]): one for one in part.get("parameters", ())} for part in (before, today))
         assert new.keys() >= old.keys(), path
         assert not [name for name, one in new.items() if one.get("required") and not old.get(name, {}).get("required")]
         missing = []

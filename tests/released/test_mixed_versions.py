@@ -14,7 +14,7 @@ import pytest
 
 from scenarios.real.installed import path
 from smeg.wire import VERSION
-from tests.nodes import make_world
+from tests.nodes import make_world, wait_for_value
 from tests.released import network
 from tests.released.examples import EXAMPLES, NEEDS_DAEMON
 from tests.released.kept import RELEASES
@@ -116,8 +116,11 @@ def test_each_reaches_all_others(nodes: Mapping[str, Node]) -> None:
 
 
 def test_the_protocol_version_of_each_member_is_known(nodes: Mapping[str, Node]) -> None:
-    protocols = {name: row["protocol"] for name, row in nodes["three"].members("home").items()}
-    assert protocols == {name: PROTOCOLS[OLD[name]] if name in OLD else VERSION for name in protocols}
+    def protocols() -> dict[str, int]:
+        return {name: row["protocol"] for name, row in nodes["three"].members("home").items()}
+
+    expected = {name: PROTOCOLS[OLD[name]] for name in ("one", "two", "four")} | {"three": VERSION}
+    wait_for_value("the protocols", protocols, expected, 30)
 
 
 def test_a_node_that_an_old_and_a_new_admin_evicted_is_in_no_mesh(nodes: Mapping[str, Node]) -> None:

@@ -30,9 +30,9 @@ def test_the_example_that_asks_a_daemon_works() -> None:
     with make_world() as world:
         node = Node(world.host("paris-1"), "dry-run")
         node.start()
-        said = node.host.run([sys.executable, "-c", EXAMPLES[NEEDS_DAEMON]]).stdout.splitlines()
-    assert said[0] == "paris-1 is healthy"
-    assert said[1].startswith("unknown-mesh")
+        lines = node.host.run([sys.executable, "-c", EXAMPLES[NEEDS_DAEMON]]).stdout.splitlines()
+    assert lines[0] == "paris-1 is healthy"
+    assert lines[1].startswith("unknown-mesh")
 
 
 @pytest.mark.parametrize("signatures", [kept["signatures"] for kept in RELEASES.values()], ids=RELEASES)
@@ -42,10 +42,10 @@ def test_the_documented_api_keeps_its_arguments(module: str, name: str, signatur
     found = {f"{module}.{name}": today}
     if isclass(today):
         found |= {f"{module}.{name}.{part}": getattr(today, part, None) for part in dir(today)}
-    before = {place: taken for place, taken in signatures.items() if f"{place}.".startswith(f"{module}.{name}.")}
+    before = {path: parameters for path, parameters in signatures.items() if f"{path}.".startswith(f"{module}.{name}.")}
     assert before
-    for place, taken in before.items():
-        now = arguments(found[place])
-        assert [one for one in now if one in taken] == taken, place
-        assert all(one.endswith("=") or one.startswith("*") for one in now if one not in taken), place
-        assert now[: len(taken)] == taken or "*" in taken, place
+    for path, parameters in before.items():
+        now = arguments(found[path])
+        assert [one for one in now if one in parameters] == parameters, path
+        assert all(one.endswith("=") or one.startswith("*") for one in now if one not in parameters), path
+        assert now[: len(parameters)] == parameters or "*" in parameters, path

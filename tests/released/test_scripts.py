@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from scenarios.planned_runs import Run
 from scenarios.run import play
 from scenarios.script.files import library
+from scenarios.script.model import Script
 from scenarios.script.reading import parse
+from scenarios.script.writing import write
 from tests.released.kept import RELEASES, each
 from tests.scenarios.playing import failed
 
@@ -15,16 +19,28 @@ NODES = 8
 SEEDS = (1, pytest.param(4, marks=pytest.mark.long))
 MORE = {"return-after-a-week": 10, "slow-bridges": 10}
 """Scripts that need more hosts than `NODES`."""
-TEXTS = {path.read_text(): path.stem for path in library()}
-"""The name of each script by its text, so equal scripts run only once."""
-for _release, _name in each("scripts"):
-    if "drawn" not in _name:
-        TEXTS.setdefault(RELEASES[_release]["scripts"][_name], f"{_name}-of-release-{_release}")
+
+
+def distinct_scripts() -> dict[str, Script]:
+    """The scripts of today and of the releases, by name. Scripts that differ only in comments and descriptions count
+    once."""
+    texts = {path.stem: path.read_text() for path in library()}
+    for release, name in each("scripts"):
+        if "drawn" not in name and RELEASES[release]["scripts"][name] not in texts.values():
+            texts[f"{name}-of-release-{release}"] = RELEASES[release]["scripts"][name]
+    by_meaning: dict[str, tuple[str, Script]] = {}
+    for name, text in texts.items():
+        script = parse(text, name)
+        by_meaning.setdefault(write(replace(script, name="", about="")), (name, script))
+    return dict(by_meaning.values())
+
+
+SCRIPTS = distinct_scripts()
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.parametrize("text", TEXTS, ids=TEXTS.values())
-def test_all_expectations_hold(text: str, seed: int) -> None:
-    nodes = MORE.get(TEXTS[text].partition("-of-release")[0], NODES)
-    done, _ = play(Run(parse(text, TEXTS[text]), nodes, seed, "simulated"), quiet=True)
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_all_expectations_hold(name: str, seed: int) -> None:
+    nodes = MORE.get(name.partition("-of-release")[0], NODES)
+    done, _ = play(Run(SCRIPTS[name], nodes, seed, "simulated"), quiet=True)
     assert failed(done) == []

@@ -87,13 +87,13 @@ def lasting(rows: list[dict[str, Any]], names: tuple[str, ...]) -> dict[str, dic
 def test_a_node_knows_itself_and_all_members_as_before(release: int, hosts: Mapping[str, Reopened], name: str) -> None:
     host, before = hosts[name], RELEASES[release]["members"][name]
     assert {mesh["name"] for mesh in host.dashboard.list_meshes()["meshes"]} == before.keys()
-    for mesh, said in before.items():
+    for mesh, recorded in before.items():
         today = host.dashboard.members(mesh, wall=host.runtime.wall())
-        assert today["mesh"] == said["mesh"]
-        assert lasting(today["members"], LASTING) == lasting(said["members"], LASTING)
+        assert today["mesh"] == recorded["mesh"]
+        assert lasting(today["members"], LASTING) == lasting(recorded["members"], LASTING)
         assert {row["node"] for row in today["members"] if row["self"]} == {node_id(host.key)}
         devices = ("name", "address", "wireguard", "expires", "via")
-        assert lasting(today.get("statics", []), devices) == lasting(said.get("statics", []), devices)
+        assert lasting(today.get("statics", []), devices) == lasting(recorded.get("statics", []), devices)
 
 
 def test_the_meshes_are_alive_and_hear_which_gossip_is_spoken(release: int, hosts: Mapping[str, Reopened]) -> None:
@@ -153,8 +153,8 @@ def test_a_history_and_a_backup_that_were_saved_can_be_read(tmp_path: Path) -> N
         (tmp_path / name).write_bytes(bytes.fromhex(RELEASES[2]["files"][name]))
     (tmp_path / "passphrase").write_text(PASSPHRASE)
     (tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path}/state\n")
-    told = ["--passphrase-file", f"{tmp_path}/passphrase", "--config", f"{tmp_path}/node.yaml"]
-    for argv in (["restore", f"{tmp_path}/one.backup", *told], ["history", "--verify", f"{tmp_path}/home.history"]):
+    options = ["--passphrase-file", f"{tmp_path}/passphrase", "--config", f"{tmp_path}/node.yaml"]
+    for argv in (["restore", f"{tmp_path}/one.backup", *options], ["history", "--verify", f"{tmp_path}/home.history"]):
         done = CliRunner().invoke(main, argv)
         assert done.exit_code == 0, done.output
     assert (tmp_path / "state/identity.key").read_bytes() == bytes.fromhex(RELEASES[2]["states"]["one"]["identity.key"])
