@@ -214,6 +214,8 @@ def test_only_verbs_for_links_need_more_of_the_kernel_than_namespaces(word: str)
     script = parse(f"{ALL_KINDS_OF_HOSTS}timeline:\n  - {documented_examples()[word]}\n", word)
     impossible = {limit.what for limit in limits(script, NOTHING) if limit.fatal} - {"hosts.clients: nat"}
     assert impossible == ({word} if VERBS[word].needs else set())
+    if word in ("partition", "isolate", "block", "loss", "delay", "duplicate", "reorder"):
+        assert impossible
 
 
 # The parts of the real world.
