@@ -18,6 +18,7 @@ from smeg.device.interface_planner import InterfacePlanner
 from smeg.device.trials import EndpointTrials
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats, WgPeer, has_session
 from smeg.model.members import Members
 from smeg.model.slack import Slack
@@ -173,3 +174,23 @@ def answered_through_relay(
         return {}
     owners = {at: member.certified.wireguard for member in members.table.values() for at in member.direct_endpoints}
     return {key: right for key, (used, right) in roamed.items() if used in owners and owners[used] != key}
+
+
+def left_on_tcp(
+    members: Members, relayed: Mapping[NodeKey, NodeKey], ports: Mapping[NodeKey, int], stats: Mapping[bytes, PeerStats]
+) -> dict[bytes, Endpoint]:
+    """The relayed tunnels that still use TCP although their relay has returned to UDP, each with the relay's endpoint.
+
+    WireGuard has learned the local port from the relay's packets, so no plan changes it. While such a tunnel is idle,
+    nothing else repairs it, and the packets that this node relays to the member are lost. `ports`: the local
+    port of each member that has one."""
+    stale = {}
+    for key, relay in relayed.items():
+        tunnel = stats.get(members[key].certified.wireguard)
+        if tunnel is None or tunnel.endpoint is None or tunnel.endpoint.host != LOCALHOST:
+            continue
+        belongs_to_another = tunnel.endpoint.port in ports.values() and tunnel.endpoint.port != ports.get(relay)
+        to_relay = stats.get(members[relay].certified.wireguard)
+        if not belongs_to_another and to_relay and to_relay.endpoint and to_relay.endpoint.host != LOCALHOST:
+            stale[members[key].certified.wireguard] = to_relay.endpoint
+    return stale

@@ -28,7 +28,13 @@ from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats, has_session
 from smeg.model.slack import Slack
 from smeg.schedule import Schedule
-from smeg.tunnels.handshakes import HIGHER_KEY_WAIT, WAIT_AFTER_START, HandshakeStarter, answered_through_relay
+from smeg.tunnels.handshakes import (
+    HIGHER_KEY_WAIT,
+    WAIT_AFTER_START,
+    HandshakeStarter,
+    answered_through_relay,
+    left_on_tcp,
+)
 from smeg.tunnels.meter import PathMeter
 from smeg.tunnels.path_probes import PathProbes
 from smeg.tunnels.shared_port import SharedPort
@@ -237,6 +243,7 @@ class TunnelMonitor:
             self._send_udp_test(key, packet, now)
         interface.send_keepalives(self._udp.follow_ups(view, interface.planned, stats, now))
         interface.send_keepalives(answered_through_relay(view, planner.relayed, stats, interface.planned))
+        interface.send_keepalives(left_on_tcp(view.members, planner.relayed, planner.tcp.all(), stats))
         self._poll_fast_while_connecting(now)
         if active:
             self._wake_on_traffic(None)

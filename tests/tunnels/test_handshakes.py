@@ -7,8 +7,9 @@ from collections.abc import Iterable
 from smeg.device.desired_state import View
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
+from smeg.messages.paths import LOCALHOST
 from smeg.model.device import PeerStats, WgPeer
-from smeg.tunnels.handshakes import answered_through_relay, unknown_to_relays
+from smeg.tunnels.handshakes import answered_through_relay, left_on_tcp, unknown_to_relays
 from tests.device.test_relays import MESH, NOBODY, clients, everybody, peers
 
 CLIENT = clients()[0]
@@ -62,3 +63,16 @@ def test_a_member_that_uses_its_own_endpoint_or_a_new_one_is_answered_there() ->
 def test_tunnels_that_are_to_use_a_relay_and_those_of_peers_stay_as_they_are() -> None:
     assert stray(endpoint(FORMER), relayed=[PEER]) == {}
     assert stray(endpoint(FORMER), own=NEW) == {}
+
+
+def test_a_relayed_tunnel_follows_its_relay_back_from_tcp_to_udp() -> None:
+    by_tcp = Endpoint(LOCALHOST, 40000)
+
+    def repaired(relay_at: Endpoint, ports: dict[NodeKey, int]) -> dict[bytes, Endpoint]:
+        stats = {wireguard(CLIENT): PeerStats(by_tcp, 1.0, 0, 0), wireguard(NEW): PeerStats(relay_at, 1.0, 0, 0)}
+        return left_on_tcp(everybody(), {CLIENT: NEW}, ports, stats)
+
+    for ports in ({}, {NEW: by_tcp.port}):
+        assert repaired(endpoint(NEW), ports) == {wireguard(CLIENT): endpoint(NEW)}
+    assert repaired(by_tcp, {NEW: by_tcp.port}) == {}
+    assert repaired(endpoint(NEW), {CLIENT: by_tcp.port}) == {}, "the client itself has chosen TCP"
