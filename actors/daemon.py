@@ -41,7 +41,6 @@ from smeg.documents.keys import node_key
 from smeg.edges.disk.lock import await_end
 from smeg.edges.disk.store import Store
 from smeg.edges.system.host_routes import routed_ipv4
-from smeg.edges.system.ml_kem_process import MlKemProcess
 from smeg.edges.system.own_process import raise_open_files
 from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_ready
 from smeg.edges.system.standard_streams import OutputFiles
@@ -95,7 +94,6 @@ def production(config: Config, runtime: Runtime, read_config: Callable[[], Confi
         optional=_optional_actors(config, runtime),
         handshake_interval=HANDSHAKE_INTERVAL if real else 0.0,
         routed=routed_ipv4 if real else tuple,
-        ml_kem=MlKemProcess(),
         notify_ready=notify_ready if real else lambda _: notify(READY),
         remove_later=remove_later if real else lambda: None,
         read_config=read_config,

@@ -21,7 +21,7 @@ from smeg.documents.verifier import Verifier
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.route_policy import RoutePolicy
-from smeg.paths.ml_kem import MlKem, answer
+from smeg.paths.ml_kem import INSTALLED, MlKem
 from smeg.tunnels.underlay import Underlay
 
 MakeEdge = Callable[[Keys], Actor]
@@ -83,8 +83,8 @@ class ActorEnvironment:
     """Whether members watch each other by heartbeats. This is only off in simulations, and then for all nodes."""
     routed: Callable[[], Collection[IPv4Network]] = tuple
     """Returns the IPv4 networks to which this host has routes."""
-    ml_kem: MlKem = answer
-    """Does the ML-KEM calculations for preshared keys. In the daemon, this is a separate process."""
+    ml_kem: MlKem | None = INSTALLED
+    """For preshared keys. None if the installed `cryptography` has no ML-KEM."""
     notify_ready: Callable[[Collection[str]], None] = lambda interfaces: None
     """Tells the service manager that the daemon works, as soon as these interfaces have their addresses."""
     remove_later: Callable[[], None] = lambda: None

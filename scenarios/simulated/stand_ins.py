@@ -20,7 +20,7 @@ from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError
 from smeg.model.stored import Ended, StoredMesh
-from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SEED_BYTES, SHARED_BYTES
+from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
 from smeg.tunnels.relaying import Flow
 from smeg.tunnels.underlay import WireGuardPort
 
@@ -248,13 +248,15 @@ class SimulatedMlKem:
     def __init__(self, entropy: Entropy) -> None:
         self._entropy = entropy
 
-    def __call__(self, question: bytes) -> bytes:
-        if len(question) == PUBLIC_BYTES:
-            ciphertext = self._entropy(CIPHERTEXT_BYTES)
-            return _shared(question, ciphertext) + ciphertext
-        public = shake_256(question[:SEED_BYTES]).digest(PUBLIC_BYTES)
-        ciphertext = question[SEED_BYTES:]
-        return _shared(public, ciphertext) + public if ciphertext else public
+    def public_key(self, seed: bytes) -> bytes:
+        return shake_256(seed).digest(PUBLIC_BYTES)
+
+    def encapsulate(self, public: bytes) -> tuple[bytes, bytes]:
+        ciphertext = self._entropy(CIPHERTEXT_BYTES)
+        return _shared(public, ciphertext), ciphertext
+
+    def decapsulate(self, seed: bytes, ciphertext: bytes) -> bytes:
+        return _shared(self.public_key(seed), ciphertext)
 
 
 def _shared(public: bytes, ciphertext: bytes) -> bytes:

@@ -29,6 +29,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA, Member
 from smeg.model.members import Members
 from smeg.moved import departed
+from smeg.schedule import Schedule
 from smeg.wire import END_TO_END_SINCE
 
 RETURN_AFTER = 60.0
@@ -139,49 +140,52 @@ class RelayChoice:
         """`relay` is the one that the last record named."""
         self._own = own
         self.relay = relay
-        self._better: NodeKey | None = None
-        self._returns_at: float | None = None
+        self._better: tuple[NodeKey, float] | None = None
+        """A better peer than the relay, and when to move to it."""
         self._tried: frozenset[NodeKey] = frozenset()
         """Relays whose tunnels did not answer during the present search."""
-        self._tries_at: float | None = None
+        self._next_try_at: float | None = None
 
     def update(
         self,
         members: Members,
         pruned: frozenset[NodeKey],
-        now: float,
+        schedule: Schedule,
         down: frozenset[NodeKey] = frozenset(),
         silent: frozenset[NodeKey] = frozenset(),
         unfit: frozenset[NodeKey] = frozenset(),
     ) -> None:
-        """Update `relay`. If no peer is alive, the relay stays the same.
+        """Update `relay`. If no peer is alive, it stays the same.
 
         `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the spare relay.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
         """
-        rings = members.rings
-        best = next(iter(rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
+        best = next(iter(members.rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
-            self._better = self._returns_at = self._tries_at = None
-            self._tried = frozenset()
+            self._better = None
+            self._end_search()
             return
-        if not self.is_alive(members, pruned):
+        if self.relay is None or self.relay in pruned or not members.rings.is_peer(self.relay):
             self.relay = best
         if self.relay in silent | unfit:
-            self._better = self._returns_at = None
+            self._better = None
             answering = self._neighbours(members, pruned) - silent
-            better = answering - unfit or (answering if self.relay in silent else frozenset())
-            self.relay = min(better, default=self.relay)
+            candidates = answering - unfit
+            if not candidates and self.relay in silent:
+                candidates = answering
+            self.relay = min(candidates, default=self.relay)
         if self.relay in silent:
-            self._try_others(members, pruned | down, now, silent)
+            self._search(members, pruned | down, silent, schedule)
             return
-        self._tried, self._tries_at = frozenset(), None
+        self._end_search()
         if best == self.relay or best in silent | unfit:
-            self._better = self._returns_at = None
-        elif best != self._better:
-            self._better, self._returns_at = best, now + RETURN_AFTER
-        elif self._returns_at is not None and now >= self._returns_at:
-            self.relay, self._better, self._returns_at = best, None, None
+            self._better = None
+            return
+        if self._better is None or self._better[0] != best:
+            self._better = best, schedule.now + RETURN_AFTER
+        if schedule.is_due(self._better[1]):
+            self.relay = best
+            self._better = None
 
     def _neighbours(self, members: Members, pruned: frozenset[NodeKey]) -> frozenset[NodeKey]:
         """The peers with which this client has a tunnel."""
@@ -189,22 +193,26 @@ class RelayChoice:
         own_relays = Relays(members, pruned).of(own) if own is not None else None
         return own_relays.all() if own_relays is not None else frozenset()
 
-    def _try_others(self, members: Members, pruned: frozenset[NodeKey], now: float, silent: frozenset[NodeKey]) -> None:
-        """No tunnel answers: try some other peers, each for a while."""
-        assert self.relay is not None
-        if self._tries_at is None:
-            self._tries_at = now + RELAY_TIMEOUT
-        elif now >= self._tries_at:
-            self._tried |= silent | {self.relay}
-            untried = members.rings.favourites(self._own, pruned | self._tried)
-            if untried and len(self._tried) < MAX_TRIED:
-                self.relay, self._tries_at = untried[0], now + RELAY_TIMEOUT
-            else:
-                self._tried, self._tries_at = frozenset(), now + SEARCH_PAUSE
+    def _search(
+        self, members: Members, offline: frozenset[NodeKey], silent: frozenset[NodeKey], schedule: Schedule
+    ) -> None:
+        """No tunnel answers, including that with the relay: try some other peers, each for a while."""
+        if self._next_try_at is None:
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        if not schedule.is_due(self._next_try_at):
+            return
+        self._tried |= silent
+        untried = members.rings.favourites(self._own, offline | self._tried)
+        if untried and len(self._tried) < MAX_TRIED:
+            self.relay = untried[0]
+            self._next_try_at = schedule.now + RELAY_TIMEOUT
+        else:
+            self._tried = frozenset()
+            self._next_try_at = schedule.now + SEARCH_PAUSE
 
-    def is_alive(self, members: Members, pruned: AbstractSet[NodeKey]) -> bool:
-        """Whether the relay is a peer and is alive."""
-        return self.relay is not None and self.relay not in pruned and members.rings.is_peer(self.relay)
+    def _end_search(self) -> None:
+        self._tried = frozenset()
+        self._next_try_at = None
 
     def via(self, exits: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
         """The peers that the record should name. `exits`: the peers through which the routes lead that the client
@@ -212,6 +220,3 @@ class RelayChoice:
         if self.relay is None:
             return ()
         return (self.relay, *sorted({*exits} - {self.relay, self._own}))[:MAX_VIA]
-
-    def next_deadline(self) -> float | None:
-        return self._tries_at if self._returns_at is None else self._returns_at

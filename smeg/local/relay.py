@@ -56,10 +56,7 @@ class OwnRelay:
         named = own.wanted.via
         if self._choice is None:
             self._choice = RelayChoice(self._own, next(iter(named), None))
-        self._choice.update(
-            self._members, self._pruned, schedule.now, self._down_or_timed_out, self._silent, self._unfit
-        )
-        schedule.wake_at(self._choice.next_deadline())
+        self._choice.update(self._members, self._pruned, schedule, self._down_or_timed_out, self._silent, self._unfit)
         direct = set(self._next_hops or ())
         if Relays(self._members, self._pruned).decrypted_members():
             # Packets that a peer decrypts and relays to this node take the direct path, too. So all members need it.

@@ -26,7 +26,7 @@ from smeg.paths.context import PathContext
 from smeg.paths.detours import Detours
 from smeg.paths.direct_paths import DirectPaths
 from smeg.paths.evictions import EvictionChecks
-from smeg.paths.ml_kem import MlKem, answer
+from smeg.paths.ml_kem import INSTALLED, MlKem
 from smeg.paths.older.unfit_relays import UnfitRelays
 from smeg.paths.path_messages import Kind, PathMessage, forward, read
 from smeg.paths.preshared_keys import KeyNegotiator
@@ -55,9 +55,9 @@ class Paths(Scheduled):
         wall: Callable[[], int],
         entropy: Entropy,
         preshared: bool = True,
-        ml_kem: MlKem = answer,
+        ml_kem: MlKem | None = INSTALLED,
     ) -> None:
-        """`preshared`: whether tunnels are to have preshared keys. `ml_kem` is used to agree on them."""
+        """`preshared`: whether tunnels are to have preshared keys. Without `ml_kem` they cannot."""
         self._mesh = mesh
         self._context = PathContext(mesh, own, identity, wall)
         self._detours = Detours(self._context, random)

@@ -8,12 +8,14 @@ their identities, and from what they sent. So it is valid for no other pair and 
 from __future__ import annotations
 
 import hashlib
-import hmac
 from dataclasses import dataclass
 
-from smeg.documents.keys import Entropy, NodeKey, Secret
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
-from smeg.paths.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SEED_BYTES, SHARED_BYTES, MlKem, answer
+from smeg.paths.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
 
 NAME_BYTES = 16
 """Bytes of the name by which messages refer to a key."""
@@ -32,33 +34,27 @@ class Ends:
     answerer: tuple[NodeKey, bytes]
 
 
-def offer(entropy: Entropy, ml_kem: MlKem = answer) -> tuple[Secret, bytes]:
-    """The seed that the asker keeps, and the public key that it sends. Raises `LocalError` (`no-ml-kem`)."""
+def offer(entropy: Entropy, ml_kem: MlKem) -> tuple[Secret, bytes]:
+    """The seed that the asker keeps, and the public key that it sends."""
     seed = Secret(entropy(SEED_BYTES))
-    return seed, ml_kem(seed.reveal())
+    return seed, ml_kem.public_key(seed.reveal())
 
 
-def accept(public: bytes, ends: Ends, ml_kem: MlKem = answer) -> tuple[bytes, Secret]:
-    """The ciphertext that the answerer sends, and the key.
-
-    Raises `LocalError` (`no-ml-kem`), or `RemoteError` if `public` is not a public key.
-    """
+def accept(public: bytes, ends: Ends, ml_kem: MlKem) -> tuple[bytes, Secret]:
+    """The ciphertext that the answerer sends, and the key. Raises `RemoteError`."""
     try:
-        if len(public) != PUBLIC_BYTES:
-            raise ValueError("wrong size")
-        content = ml_kem(public)
+        shared, ciphertext = ml_kem.encapsulate(public)
     except ValueError as error:
         raise RemoteError("bad-key", "this is not a public key of ML-KEM-768") from error
-    shared, ciphertext = content[:SHARED_BYTES], content[SHARED_BYTES:]
     return ciphertext, _derive(shared, public, ciphertext, ends)
 
 
-def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem = answer) -> Secret:
-    """The same key, for the asker. A false ciphertext gives a different key. Raises `LocalError`, `RemoteError`."""
+def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem) -> Secret:
+    """The same key, for the asker. A false ciphertext gives a different key. Raises `RemoteError`."""
     if len(ciphertext) != CIPHERTEXT_BYTES:
         raise RemoteError("bad-key", "this is not a ciphertext of ML-KEM-768")
-    content = ml_kem(seed.reveal() + ciphertext)
-    return _derive(content[:SHARED_BYTES], content[SHARED_BYTES:], ciphertext, ends)
+    shared = ml_kem.decapsulate(seed.reveal(), ciphertext)
+    return _derive(shared, ml_kem.public_key(seed.reveal()), ciphertext, ends)
 
 
 def name_of(key: Secret | None) -> bytes:
@@ -69,7 +65,6 @@ def name_of(key: Secret | None) -> bytes:
 
 
 def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Ends) -> Secret:
-    """HKDF with SHA-256. The key is as long as one hash, so the first block is enough."""
-    about = b"\0".join((ends.mesh.encode(), *ends.asker, *ends.answerer))
-    extracted = hmac.digest(hashlib.sha256(public + ciphertext).digest(), shared, "sha256")
-    return Secret(hmac.digest(extracted, _DOMAIN + about + b"\1", "sha256"))
+    salt = hashlib.sha256(public + ciphertext).digest()
+    info = _DOMAIN + b"\0".join((ends.mesh.encode(), *ends.asker, *ends.answerer))
+    return Secret(HKDF(SHA256(), KEY_BYTES, salt, info).derive(shared))

@@ -26,7 +26,6 @@ from smeg.allowance import Allowance
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
-from smeg.errors import LocalError
 from smeg.paths.context import PathContext
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
@@ -67,12 +66,15 @@ REMOTE_REASONS = {
 
 
 class KeyNegotiator:
-    def __init__(self, context: PathContext, entropy: Entropy, wanted: bool, ml_kem: MlKem) -> None:
+    def __init__(self, context: PathContext, entropy: Entropy, wanted: bool, ml_kem: MlKem | None) -> None:
         """`wanted`: whether this node agrees on keys."""
         self._context = context
         self._entropy = entropy
-        self._ml_kem = ml_kem
-        self._no_key_reason = None if wanted else m.NoKeyReason.OFF
+        self._ml_kem = ml_kem if wanted else None
+        """None if this node agrees on no keys."""
+        self._no_key_reason: m.NoKeyReason | None = None
+        if self._ml_kem is None:
+            self._no_key_reason = m.NoKeyReason.UNSUPPORTED if wanted else m.NoKeyReason.OFF
         self._pairs: dict[NodeKey, Pair] = {}
         self._in_use = TunnelsInUse()
         self._polled_at = 0.0
@@ -209,7 +211,10 @@ class KeyNegotiator:
             body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
         due = pair.since is None or now >= pair.since + RENEW_AFTER
-        return self._offer(key, pair, now) if used and due and pair.new is None else []
+        if self._ml_kem is None or not used or not due or pair.new is not None:
+            return []
+        seed, public = offer(self._entropy, self._ml_kem)
+        return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
 
     def _deadline(self, pair: Pair) -> float | None:
         """When an answer is due, or another request."""
@@ -251,21 +256,6 @@ class KeyNegotiator:
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
-    def _offer(self, key: NodeKey, pair: Pair, now: float) -> list[Message]:
-        try:
-            seed, public = offer(self._entropy, self._ml_kem)
-        except LocalError as error:
-            self._failed(pair, error, now)
-            return []
-        return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
-
-    def _failed(self, pair: Pair, error: LocalError, now: float) -> None:
-        """ML-KEM gave no answer."""
-        if error.problem.code == "no-ml-kem":
-            self._no_key_reason = m.NoKeyReason.UNSUPPORTED
-        else:
-            pair.timed_out(now)
-
     def _ends(self, asker: NodeKey, answerer: NodeKey) -> Ends:
         one, two = ((key, self._context.members[key].certified.wireguard) for key in (asker, answerer))
         return Ends(self._context.mesh, one, two)
@@ -284,7 +274,7 @@ class KeyNegotiator:
         pair.no_key_reason = REMOTE_REASONS[body.refusal]
         match body.step, self._leads(message.author):
             case Step.OFFER, False:
-                return self._accept(pair, message, body, sender, now)
+                return self._accept(pair, message, body, sender)
             case Step.TAKE, False:
                 self._plan_handshake(pair, message.author, body.key not in (name_of(pair.key), name_of(pair.new)))
                 pair.use_key(pair.key_named(body.key) if self._no_key_reason is None else None, now)
@@ -312,31 +302,22 @@ class KeyNegotiator:
         """Both ends will have the same key. Start a handshake if different keys have prevented one."""
         pair.needs_handshake = key in self._context.silent or (differs and self._last_handshake(pair) is None)
 
-    def _accept(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey, now: float) -> list[Message]:
-        """The answer to an offer. There is none if this node may be able to answer later, because the other end asks
-        again."""
+    def _accept(self, pair: Pair, message: PathMessage, body: KeyMessage, sender: NodeKey) -> list[Message]:
+        """Answer an offer, with a ciphertext or a refusal."""
         pair.pending = None
         ciphertext = b""
-        if self._no_key_reason is None:
-            try:
-                ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
-            except LocalError as error:
-                self._failed(pair, error, now)
-                if self._no_key_reason is None:
-                    return []
+        if self._ml_kem is not None:
+            ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
         content = KeyMessage(Step.ACCEPT, name_of(pair.new), message.number, self._no_key_reason, ciphertext)
         return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
 
     def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
         """Handle the answer to an offer."""
+        assert self._ml_kem is not None, "this node has made an offer"
         if body.refusal is not None:
             pair.refused(now)
             return
-        try:
-            key = complete(seed, body.data, self._ends(self._context.own, author), self._ml_kem)
-        except LocalError as error:
-            self._failed(pair, error, now)
-            return
+        key = complete(seed, body.data, self._ends(self._context.own, author), self._ml_kem)
         if name_of(key) == body.key:
             pair.pending = None
             pair.new = key

@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.device.desired_state import View, desired_state
-from smeg.device.relays import RETURN_AFTER, RelayChoice, Relays, relays_of
+from smeg.device.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, relays_of
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -22,6 +22,7 @@ from smeg.documents.records import MAX_VIA, Member, OwnRecord, Route
 from smeg.model.device import DeviceState
 from smeg.model.members import Members
 from smeg.model.rings import Rings
+from smeg.schedule import Schedule
 from tests.builders import QUICK, MadeMesh, NodeLedger, grant, older, secret
 from tests.device.fabric import Fabric
 
@@ -247,8 +248,15 @@ def test_favourites_are_the_same_whether_the_dead_are_skipped_or_have_never_been
 # The relay that a client's record names.
 
 
+def update(choice: RelayChoice, now: float, dead: frozenset[NodeKey] = NOBODY, **others: frozenset) -> float | None:
+    """Returns when the choice wants the next update."""
+    schedule = Schedule(now)
+    choice.update(everybody(), dead, schedule, **others)
+    return update(choice, now, dead, **others) if schedule.acted else schedule.deadline
+
+
 def chosen_at(choice: RelayChoice, dead: frozenset[NodeKey], now: float) -> NodeKey | None:
-    choice.update(everybody(), dead, now)
+    update(choice, now, dead)
     return choice.relay
 
 
@@ -258,12 +266,12 @@ def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_li
     choice = RelayChoice(own)
     assert chosen_at(choice, NOBODY, 0.0) == best
     assert chosen_at(choice, frozenset({best}), 1.0) == second
-    assert choice.next_deadline() is None
+    assert update(choice, 1.0, frozenset({best})) is None
     assert chosen_at(choice, NOBODY, 5.0) == second
-    assert choice.next_deadline() == 5.0 + RETURN_AFTER
+    assert update(choice, 5.0) == 5.0 + RETURN_AFTER
     assert chosen_at(choice, NOBODY, 5.0 + RETURN_AFTER - 0.1) == second
     assert chosen_at(choice, NOBODY, 5.0 + RETURN_AFTER) == best
-    assert choice.next_deadline() is None
+    assert update(choice, 5.0 + RETURN_AFTER) is None
 
 
 def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
@@ -286,7 +294,7 @@ def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_ta
     own = clients()[0]
     choice = RelayChoice(own)
     assert choice.via(peers()) == ()
-    choice.update(everybody(), NOBODY, 0.0)
+    update(choice, 0.0)
     assert choice.relay is not None
     assert choice.via([]) == (choice.relay,)
     others = [key for key in peers() if key != choice.relay]
@@ -296,27 +304,24 @@ def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_ta
     assert len(choice.via(many)) == MAX_VIA
 
 
-def update(
-    choice: RelayChoice, now: float, silent: frozenset[NodeKey] = NOBODY, unfit: frozenset[NodeKey] = NOBODY
-) -> None:
-    choice.update(everybody(), NOBODY, now, silent=silent, unfit=unfit)
-
-
 def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one_does() -> None:
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
     choice = RelayChoice(own, best)
-    update(choice, 0.0, frozenset({best}))
+    update(choice, 0.0, silent=frozenset({best}))
     assert choice.relay == second
-    tried, now = set(), 0.0
-    while len(tried) < 4:
+    tried = set()
+    for now in (0.0, 10.0, 20.0):
         # No other relay answers, either.
         tried.add(choice.relay)
-        update(choice, now, frozenset({best, second, *tried}))
-        now = choice.next_deadline()
+        silent = frozenset({best, *tried})
+        assert update(choice, now, silent=silent) == now + RELAY_TIMEOUT
+        update(choice, now + RELAY_TIMEOUT, silent=silent)
+        assert choice.relay not in silent
+    now = 30.0
     update(choice, now)
     found = choice.relay
-    update(choice, now + RETURN_AFTER / 2, frozenset({best, second}))
+    update(choice, now + RETURN_AFTER / 2, silent=frozenset({best, second}))
     assert choice.relay == found
 
 

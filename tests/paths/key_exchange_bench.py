@@ -12,6 +12,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
 from smeg.model.device import PeerStats
 from smeg.paths.core import Paths
+from smeg.paths.ml_kem import INSTALLED
 from tests.builders import WALL, MadeMesh, Node, NodeLedger, grant
 
 MESH = MadeMesh("home")
@@ -30,6 +31,7 @@ class End:
 
     def __init__(self, couple: Couple, node: Node, other: Node, preshared: bool = True) -> None:
         self.couple, self.node, self.other, self.preshared = couple, node, other, preshared
+        self.ml_kem = INSTALLED
         self.key: Secret | None = None
         """The preshared key in its WireGuard."""
         self.session: float | None = None
@@ -43,7 +45,9 @@ class End:
     def start(self) -> None:
         """Start the daemon, which finds the key that an earlier one has left in WireGuard."""
         couple, node, random = self.couple, self.node, Random(self.couple.random.random())
-        self.core = Paths(MESH.id, node.key, node.identity, random, couple.wall, random.randbytes, self.preshared)
+        self.core = Paths(
+            MESH.id, node.key, node.identity, random, couple.wall, random.randbytes, self.preshared, self.ml_kem
+        )
         self._applied = 0
         self.send(m.MembersChanged(MESH.id, 1, couple.members))
         self._apply()

@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from dataclasses import replace
-from hashlib import sha256
 from random import Random
+from types import SimpleNamespace
 
 import pytest
-from cryptography.hazmat.primitives import asymmetric
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.errors import LocalError, RemoteError
+from smeg.errors import RemoteError
 from smeg.paths.key_agreement import Ends, accept, complete, name_of, offer
 from smeg.paths.key_messages import KeyMessage, Step, pack, read
+from smeg.paths.ml_kem import INSTALLED
 from tests.paths.key_exchange_bench import Couple
 
 ONE, TWO = (NodeKey(b"1" * 32), b"a" * 32), (NodeKey(b"2" * 32), b"b" * 32)
@@ -28,19 +27,22 @@ ENDS = Ends("home", ONE, TWO)
 def test_both_get_one_key_and_each_exchange_another() -> None:
     keys = set()
     for seed in range(3):
-        kept, public = offer(Random(seed).randbytes)
-        ciphertext, key = accept(public, ENDS)
-        assert complete(kept, ciphertext, ENDS) == key
+        kept, public = offer(Random(seed).randbytes, INSTALLED)
+        ciphertext, key = accept(public, ENDS, INSTALLED)
+        assert complete(kept, ciphertext, ENDS, INSTALLED) == key
         keys.add(key)
     assert len(keys) == 3
 
 
 def test_the_key_is_derived_by_hkdf_as_in_earlier_versions() -> None:
-    shared, public, ciphertext = b"s" * 32, b"p" * 1184, b"c" * 1088
-    _, key = accept(public, ENDS, lambda question: shared + ciphertext)
-    salt = sha256(public + ciphertext).digest()
-    info = b"smegmesh/1/preshared\0" + b"\0".join((b"home", *ONE, *TWO))
-    assert key.reveal() == HKDF(SHA256(), 32, salt, info).derive(shared)
+    fixed = SimpleNamespace(encapsulate=lambda public: (b"s" * 32, b"c" * 1088))
+    _, key = accept(b"p" * 1184, ENDS, fixed)
+    assert key.reveal().hex() == "ee93a49f426ed2c8a6f1726cd4fc7bc0be57b47f5929a7358a3c47116c0a3b87"
+
+
+def test_a_public_key_with_impossible_coefficients_is_refused() -> None:
+    with pytest.raises(RemoteError):
+        accept(b"\xff" * 1184, ENDS, INSTALLED)
 
 
 @pytest.mark.parametrize(
@@ -53,28 +55,28 @@ def test_the_key_is_derived_by_hkdf_as_in_earlier_versions() -> None:
     ],
 )
 def test_ends_that_disagree_about_identities_get_different_keys(believed: Ends) -> None:
-    kept, public = offer(Random(1).randbytes)
-    ciphertext, key = accept(public, ENDS)
-    assert complete(kept, ciphertext, believed) != key
+    kept, public = offer(Random(1).randbytes, INSTALLED)
+    ciphertext, key = accept(public, ENDS, INSTALLED)
+    assert complete(kept, ciphertext, believed, INSTALLED) != key
 
 
 @given(st.integers(0, 1087), st.integers(1, 255))
 def test_an_altered_ciphertext_gives_another_key(at: int, change: int) -> None:
-    kept, public = offer(Random(1).randbytes)
-    ciphertext, key = accept(public, ENDS)
+    kept, public = offer(Random(1).randbytes, INSTALLED)
+    ciphertext, key = accept(public, ENDS, INSTALLED)
     altered = ciphertext[:at] + bytes([ciphertext[at] ^ change]) + ciphertext[at + 1 :]
-    assert name_of(complete(kept, altered, ENDS)) != name_of(key)
+    assert name_of(complete(kept, altered, ENDS, INSTALLED)) != name_of(key)
 
 
 @given(st.binary(max_size=1300))
 def test_invalid_public_keys_and_ciphertexts_are_refused(data: bytes) -> None:
-    kept, _ = offer(Random(1).randbytes)
+    kept, _ = offer(Random(1).randbytes, INSTALLED)
     if len(data) != 1184:
         with pytest.raises(RemoteError):
-            accept(data, ENDS)
+            accept(data, ENDS, INSTALLED)
     if len(data) != 1088:
         with pytest.raises(RemoteError):
-            complete(kept, data, ENDS)
+            complete(kept, data, ENDS, INSTALLED)
 
 
 @given(
@@ -84,9 +86,9 @@ def test_invalid_public_keys_and_ciphertexts_are_refused(data: bytes) -> None:
     st.sampled_from([None, m.NoKeyReason.OFF, m.NoKeyReason.UNSUPPORTED]),
 )
 def test_a_key_message_is_read_as_it_was_written(
-    step: Step, key: bytes, answers: int, lacks: m.NoKeyReason | None
+    step: Step, key: bytes, reply_to: int, refusal: m.NoKeyReason | None
 ) -> None:
-    words = KeyMessage(step, key, answers, lacks)
+    words = KeyMessage(step, key, reply_to, refusal)
     assert read(pack(words)) == words
 
 
@@ -99,14 +101,24 @@ def test_other_bytes_are_refused_or_mean_something(body: bytes) -> None:
     assert pack(words) == body
 
 
-def test_without_ml_kem_a_pair_goes_on_and_both_know_why(monkeypatch: pytest.MonkeyPatch) -> None:
-    # This is what an import finds in `cryptography` before version 47.
-    monkeypatch.setitem(sys.modules, f"{asymmetric.__name__}.mlkem", None)
-    monkeypatch.delattr(asymmetric, "mlkem", raising=False)
-    with pytest.raises(LocalError, match="no ML-KEM"):
-        offer(Random(1).randbytes)
+OLD_PACKAGE = "import sys; sys.modules['cryptography.hazmat.primitives.asymmetric.mlkem'] = None"
+OLD_OPENSSL = "from cryptography.hazmat.backends.openssl import backend; backend.mlkem_supported = lambda: False"
+
+
+@pytest.mark.parametrize("installation", [OLD_PACKAGE, OLD_OPENSSL], ids=["package", "openssl"])
+def test_an_installation_without_ml_kem_is_recognized(installation: str) -> None:
+    script = f"{installation}; from smeg.paths.ml_kem import INSTALLED; assert INSTALLED is None"
+    subprocess.run([sys.executable, "-c", script], check=True)
+
+
+@pytest.mark.parametrize("which", [0, 1])
+def test_without_ml_kem_a_pair_goes_on_and_both_know_why(which: int) -> None:
     couple = Couple()
+    here, there = couple.ends[which], couple.ends[1 - which]
+    here.ml_kem = None
+    here.start()
     couple.run(60.0)
     assert couple.common() is None
     assert couple.lost == 0
-    assert couple.ends[0].key_report.no_key_reason is m.NoKeyReason.UNSUPPORTED
+    assert here.key_report.no_key_reason is m.NoKeyReason.UNSUPPORTED
+    assert there.key_report.tunnels[here.node.key].no_key_reason is m.NoKeyReason.UNSUPPORTED_THERE

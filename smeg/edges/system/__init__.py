@@ -9,7 +9,7 @@
 | the firewalls of other programs | `packet_filters`, `forward_rules`, `firewalld`, `firewall_advice` |
 | ports on a router | `port_mapping`, with `port_control`, `nat_pmp`, `upnp` and `router` |
 | the names of members | `hosts_file`, `resolved`, `short_names` |
-| other programs | `commands`, `command_sequence`, `hook_run`, `other_process`, `ml_kem_process` |
+| other programs | `commands`, `command_sequence`, `hook_run`, `other_process` |
 | smeg-node as a process | `service`, `service_notice`, `standard_streams`, `own_process`, `writable` |
 | the facts for `smeg-cli doctor` | `host_facts` |
 """
