@@ -213,7 +213,8 @@ class Node(Actor):
         """The Store has read the state folder."""
         if self._factory.keys is not None:
             # The Store was replaced. Requests to the one before may be lost, so they are repeated.
-            return [request for entry in self._meshes.values() for request in entry.store_requests()]
+            requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
+            return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
         self._factory.keys = Keys(loaded.identity, loaded.curve)
         self._meshes.update({stored.id: MeshEntry(stored, Origin.RESUMED) for stored in loaded.meshes})
         for problem in loaded.problems:

@@ -78,6 +78,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.AuthorityChanged: (ActorKind.MESH, ActorKind.CONTROL, ActorKind.ROUTING, *NAMING, ActorKind.RULES),
     m.RulesEnforced: (ActorKind.MESH, ActorKind.CONTROL),
     m.HistoryAsked: (ActorKind.MEMBERSHIP,),
+    m.DocumentsLost: (ActorKind.MEMBERSHIP,),
     m.HistoryKnown: (ActorKind.MESH,),
     m.DeviceConfigured: (ActorKind.DEVICE,),
     m.RoutesChanged: (ActorKind.DEVICE, ActorKind.MESH, ActorKind.CONTROL, ActorKind.EXIT),

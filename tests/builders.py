@@ -36,8 +36,7 @@ from smeg.documents.removes import AdminDocument, Leave, NodeEviction, Remove, c
 from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.membership.admission import Admission
-from smeg.membership.intake import IntakeResult
-from smeg.membership.ledger import Ledger
+from smeg.membership.ledger import Ledger, LedgerChanges
 from smeg.model.members import Members
 from smeg.wire import END_TO_END_SINCE
 
@@ -294,9 +293,9 @@ class NodeLedger:
         self.verifier = verifier
         self.ledger = ledger or Ledger(mesh, verifier)
         self.replica, self.chain = self.ledger.replica, self.ledger.chain
-        self.roster, self.intake = self.ledger.roster, self.ledger.intake
+        self.roster = self.ledger.roster
 
-    def take(self, documents: Iterable[bytes], wall: int = WALL) -> IntakeResult:
+    def take(self, documents: Iterable[bytes], wall: int = WALL) -> LedgerChanges:
         return self.ledger.take(documents, wall)
 
     def fork(self) -> NodeLedger:

@@ -22,7 +22,6 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError, RemoteError
 from smeg.local.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
-from smeg.membership.certificate_store import certificates
 from smeg.model.new_keys import LABEL as KEY_REQUEST
 from smeg.model.new_keys import KeyRequest, read_request
 from smeg.schedule import Schedule
@@ -199,7 +198,7 @@ class Renewing(Behaviour):
         return self._read(document.raw)
 
     def _current_certificate(self, member: Member) -> NodeCertificate:
-        return self._read(certificates(member.certified, self._context.mesh)[0])
+        return self._read(member.certified.raw_certificates[0])
 
     def _read(self, raw: bytes) -> NodeCertificate:
         certificate = self._context.verifier.read(raw)

@@ -216,11 +216,6 @@ class CertificateStore:
         return dropped
 
 
-def certificates(certified: CertifiedNode, mesh: str) -> tuple[bytes, ...]:
-    """The raw node certificate and, if there is one, the raw countersignature."""
-    return certified.raw_certificates
-
-
 def parents(certificate: Certificate) -> tuple[bytes, ...]:
     """The hashes of the certificates that a certificate names."""
     match certificate:

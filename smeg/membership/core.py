@@ -123,6 +123,8 @@ class Membership(Scheduled):
             case m.LivenessChanged():
                 self._offline = message.offline
                 self._rounds.changed_at = now
+            case m.DocumentsLost():
+                return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.ledger)))]
             case m.Request():

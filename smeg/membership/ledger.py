@@ -115,10 +115,6 @@ class Ledger:
         self._annex_rates = Allowances(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
         self._annex_byte_rates = Allowances(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
 
-    @property
-    def intake(self) -> Ledger:
-        return self
-
     def fork(self) -> Ledger:
         """Make an independent ledger with the same documents. The two share all memory that neither changes, so
         thousands of simulated nodes fit into one process."""
@@ -128,6 +124,13 @@ class Ledger:
         forked.roster.copy_from(self.roster)
         forked._reported_counters = self._reported_counters
         return forked
+
+    def documents(self) -> list[bytes]:
+        """All raw documents, certificates first."""
+        statements = [statement for node in self.replica for statement in self.replica.statements(node)]
+        annexes = [annex for node in self.replica for annex in self.replica.sorted_annexes(node)]
+        others = (*statements, *self.replica.fallbacks.values(), *annexes)
+        return [*self.chain.documents(), *(document.raw for document in others)]
 
     def take(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> LedgerChanges:
         """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.

@@ -111,6 +111,13 @@ class Learned:
 
 
 @dataclass(frozen=True, slots=True)
+class DocumentsLost:
+    """The Store actor was replaced, and may have lost some `Learned`. The answer is one with all documents."""
+
+    mesh: str
+
+
+@dataclass(frozen=True, slots=True)
 class Publish:
     """Signed documents of this node that are on disk, and may now be sent to others."""
 

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from actors.address import ActorKind
 from actors.store import RETRY_INTERVAL, StoreActor
 from actors.virtual import VirtualRuntime
 from scenarios.simulated.stand_ins import MemoryDisk
 from smeg import messages as m
 from smeg.documents.signing import document_hash
+from tests.actors.failing import actor_of, fail, two_meshes
 from tests.edges.stores import ID, mesh, seed
 
 
@@ -50,3 +52,16 @@ def test_the_actor_sleeps_when_the_mesh_of_a_failed_write_is_gone() -> None:
     actor.handle(m.ForgetMesh(ID), 1.0)
     assert list(actor.settle(RETRY_INTERVAL)) == []
     assert actor.next_deadline() is None
+
+
+def test_a_new_store_gets_the_documents_that_arrived_while_there_was_none() -> None:
+    world = two_meshes(2)
+    host, other = world.hosts
+    mesh_id = host.dashboard.find("one").id
+
+    def is_saved() -> bool:
+        return any(b'"alias":"late"' in raw for raw in host.disk.load_mesh(mesh_id).documents)
+
+    fail(actor_of(host, ActorKind.STORE))
+    other.ask("put-alias", mesh="one", alias="late")
+    assert world.run(10.0, is_saved)

@@ -55,7 +55,7 @@ def test_its_documents_pass_a_new_verifier() -> None:
     for host in world.hosts:
         assert not fresh.take(host.disk.load_mesh(world.mesh).documents, WALL_START).alarms
     fresh.take(known.chain.documents(), WALL_START)
-    assert fresh.intake.refused == {}
+    assert fresh.refused == {}
     assert fresh.replica == known.replica
     assert not fresh.roster.quarantined
     roles = [fresh.roster.members[host.key].role for host in world.hosts]
