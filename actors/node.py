@@ -34,16 +34,10 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError, Problem
-from smeg.local.admins import COMMANDS as ADMIN_COMMANDS
-from smeg.local.ipv4_setting import COMMAND as SET_IPV4
-from smeg.local.leaving import COMMAND as LEAVE_COMMAND
-from smeg.local.mesh_rules import COMMANDS as RULES_COMMANDS
-from smeg.local.own_role import TEST
-from smeg.local.profile_commands import COMMANDS as PROFILE_COMMANDS
+from smeg.local.requests import COMMANDS as LOCAL_COMMANDS
 from smeg.local.settings import Keys, Origin
 from smeg.membership.core import HISTORY
 from smeg.model.restored import REPLACED
-from smeg.model.static_clients import COMMANDS as STATIC_COMMANDS
 from smeg.moved import departed
 from smeg.paths.evictions import COMMAND as EVICTED
 from smeg.schedule import Schedule
@@ -52,25 +46,7 @@ STORE_FAILURE_SHOWN_FOR = 10.0
 """seconds. Writes are tried again every 5 s, so by then another one would have failed."""
 ANSWERED_BY = {EVICTED: ActorKind.PATHS, HISTORY: ActorKind.MEMBERSHIP}
 """The actor that answers a command about a mesh, where it is not `Mesh`."""
-MESH_COMMANDS = frozenset(
-    {
-        "invite",
-        "evict",
-        "grant",
-        "rotate-key",
-        "leave-mesh",
-        "list-tokens",
-        "cancel-token",
-        *ANSWERED_BY,
-        LEAVE_COMMAND,
-        TEST,
-        SET_IPV4,
-        *PROFILE_COMMANDS,
-        *STATIC_COMMANDS,
-        *ADMIN_COMMANDS,
-        *RULES_COMMANDS,
-    }
-)
+MESH_COMMANDS = frozenset({*LOCAL_COMMANDS, *ANSWERED_BY})
 _NO_STORE = Problem("interrupted", "the state folder cannot be used at the moment", "see `smeg-cli status`")
 
 __getattr__ = departed(__name__)

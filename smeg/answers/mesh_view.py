@@ -23,7 +23,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.documents.removes import AdminDocument
 from smeg.errors import LocalError
-from smeg.local.authority import find_member, members_called
+from smeg.local.directory import find_member, members_called
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages.paths import LOCALHOST
 from smeg.model.device import DeviceState, PeerStats, Quality

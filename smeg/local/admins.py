@@ -24,7 +24,6 @@ from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 
-COMMANDS = frozenset({"admin-list", "admin-add", "admin-remove", "root-use", "root-forget"})
 MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
 """The most documents of a removed admin that can stay valid."""
 

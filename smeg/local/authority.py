@@ -7,15 +7,15 @@ whether a signed document counts.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from ipaddress import IPv4Network
 
 from smeg import messages as m
 from smeg.clock import check_clock
 from smeg.core import Message
-from smeg.dns_labels import WORDS, meant, spelt
-from smeg.documents.addresses import NODE_ID, ids_beginning, mesh_id, node_id
+from smeg.dns_labels import WORDS, meant
+from smeg.documents.addresses import mesh_id
 from smeg.documents.admin_documents import root_certificate
 from smeg.documents.certificates import (
     EVERYWHERE,
@@ -29,8 +29,7 @@ from smeg.documents.certificates import (
     new_node,
 )
 from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import Entropy, NodeKey, Secret, new_secret, node_key, x25519_public
-from smeg.documents.records import Member
+from smeg.documents.keys import Entropy, Secret, new_secret, node_key, x25519_public
 from smeg.documents.signed_settings import Setting, seal_setting
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.documents.tokens import MESH_NAME, Contact, write_token
@@ -209,35 +208,3 @@ class Authority:
         version = before.version + 1 if before is not None else 1
         signed = seal_setting(self._stored.id, name, version, value, admin.document, seed, self._wall())
         return admin.document.raw, *(document.raw for document in signed)
-
-
-def find_member(members: Mapping[NodeKey, Member], text: str, dead: Collection[NodeKey] = ()) -> Member:
-    """The member with this name, alias, id, or unique beginning of its id.
-
-    Raises `LocalError`: `unknown-node`; `ambiguous-node`, whose message says which of the members are `dead`.
-    """
-    found = members_called(members, text)
-    if len(found) == 1:
-        return found[0]
-    ids = ", ".join(
-        f"{member.record.name} {node_id(member.key)[:12]} ({'dead' if member.key in dead else 'alive'})"
-        for member in found[:5]
-    )
-    raise LocalError("ambiguous-node", f"{text!r} could be any of {ids}", "use the id")
-
-
-def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
-    """All members that a name, an alias, an id or its beginning could mean. Raises `LocalError` if there are none."""
-    if not text:
-        raise LocalError("bad-argument", "no node was named", "give its name or the start of its id")
-    text = spelt(text)
-    id_matches = ids_beginning(text)
-    by_id = [member for key, member in members.items() if id_matches(key)]
-    found = [member for member in members.values() if text in (member.record.name, member.record.profile.alias)]
-    found += [member for member in by_id if len(text) == NODE_ID and member not in found]
-    found = found or by_id
-    if not found:
-        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        hint = "`smeg-cli members MESH` lists them" if members else no_mesh
-        raise LocalError("unknown-node", f"no member is called {text!r}", hint)
-    return found

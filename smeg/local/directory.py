@@ -7,13 +7,15 @@ only looks things up. It does not decide who is a member, or alive.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from itertools import islice
 from random import Random
 from typing import TypeVar
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.dns_labels import spelt
+from smeg.documents.addresses import NODE_ID, ids_beginning, node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import AdminCertificate, InviteCertificate, Role
 from smeg.documents.endpoints import Endpoint, is_private
@@ -23,7 +25,6 @@ from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import Setting, newest
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
-from smeg.local.authority import find_member
 from smeg.membership.presence import is_time_limited
 from smeg.model.former_members import FormerMembers
 from smeg.model.members import Members
@@ -194,3 +195,35 @@ class MemberDirectory:
         """The node that created the mesh, if it is still an admin and a member."""
         holders = ((admin, self.holder(admin)) for admin in self.admins)
         return next((holder.key for admin, holder in holders if holder is not None and holder.key != admin.key), None)
+
+
+def find_member(members: Mapping[NodeKey, Member], text: str, dead: Collection[NodeKey] = ()) -> Member:
+    """The member with this name, alias, id, or unique beginning of its id.
+
+    Raises `LocalError`: `unknown-node`; `ambiguous-node`, whose message says which of the members are `dead`.
+    """
+    found = members_called(members, text)
+    if len(found) == 1:
+        return found[0]
+    ids = ", ".join(
+        f"{member.record.name} {node_id(member.key)[:12]} ({'dead' if member.key in dead else 'alive'})"
+        for member in found[:5]
+    )
+    raise LocalError("ambiguous-node", f"{text!r} could be any of {ids}", "use the id")
+
+
+def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
+    """All members that a name, an alias, an id or its beginning could mean. Raises `LocalError` if there are none."""
+    if not text:
+        raise LocalError("bad-argument", "no node was named", "give its name or the start of its id")
+    text = spelt(text)
+    id_matches = ids_beginning(text)
+    by_id = [member for key, member in members.items() if id_matches(key)]
+    found = [member for member in members.values() if text in (member.record.name, member.record.profile.alias)]
+    found += [member for member in by_id if len(text) == NODE_ID and member not in found]
+    found = found or by_id
+    if not found:
+        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
+        hint = "`smeg-cli members MESH` lists them" if members else no_mesh
+        raise LocalError("unknown-node", f"no member is called {text!r}", hint)
+    return found

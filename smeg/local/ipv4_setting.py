@@ -8,8 +8,6 @@ from smeg.local.context import MeshContext
 from smeg.local.saving import Change
 from smeg.model.ipv4 import NONE, PRIVATE, SETTING, network_of, read_range
 
-COMMAND = "set-ipv4"
-
 
 def set_ipv4(context: MeshContext, arguments: Arguments) -> Change:
     """The argument `range` is a network, `NONE`, or empty for the network that the mesh has already."""

@@ -19,7 +19,6 @@ from smeg.local.saving import Change
 from smeg.schedule import Schedule
 from smeg.wire import Word, chunks
 
-COMMAND = "parting"
 LINGER_AFTER_LEAVE = 1.0
 """seconds in which the news of a leave can spread before the mesh is taken down."""
 EXTRA_RECIPIENTS = 4

@@ -20,7 +20,6 @@ from smeg.model.enforced_rules import SETTING
 from smeg.rules.signed_rules import NO_RULES, SignedRules, pack, rules_of
 from smeg.schedule import Schedule
 
-COMMANDS = frozenset({"rules-apply", "rules-confirm", "rules-remove", "rules-undo"})
 LONGEST_TRIAL = 24 * 3600
 """seconds."""
 LAST_VERSION = 10**15 - 1

@@ -31,9 +31,6 @@ from smeg.local.settings import MeshSettings, RoleSetting
 from smeg.schedule import Schedule
 from smeg.wire import Word
 
-TEST = "test-ports"
-"""The command with which a user asks whether other members reach this node."""
-
 
 class OwnRole(Behaviour):
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:

@@ -19,8 +19,6 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.notation import ordinary
 
-COMMANDS = ("put-alias", "put-description", "set-service", "delete-service")
-
 
 def change_profile(context: MeshContext, command: str, arguments: Arguments) -> Change:
     """Carry out one of the commands in `revised`."""

@@ -41,7 +41,6 @@ LIFETIME = 365 * 24 * 3600
 MOST = 10 * 365 * 24 * 3600
 """seconds for which a static client can be valid."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
-COMMANDS = ("add-static", "delete-static")
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +123,7 @@ def static_clients(
 def revised(
     clients: tuple[StaticClient, ...], command: str, arguments: Mapping[str, Any], wall: int, until: int
 ) -> tuple[StaticClient, ...]:
-    """The static clients of this node after one of `COMMANDS`. `until` is when the node's own membership ends. Raises
+    """The static clients of this node after a command. `until` is when the node's own membership ends. Raises
     `LocalError`."""
     name = str(arguments.get("name", ""))
     if command == "delete-static":
