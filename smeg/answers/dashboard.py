@@ -18,7 +18,7 @@ from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
 from smeg.answers.metric_families import EventCounters, Readings, metrics_page
 from smeg.answers.metrics import Process, Queue
-from smeg.answers.notes import MESH_ADDRESSES_OPEN, all_notes
+from smeg.answers.notes import all_notes
 from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe
 from smeg.answers.problems import name_conflicts, path_problems
@@ -29,6 +29,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
+from smeg.model.forwarding import MESH_ADDRESSES_OPEN
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
 

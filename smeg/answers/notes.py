@@ -17,9 +17,6 @@ from smeg.messages.paths import NoKeyReason
 from smeg.model.load_sharing import DEFAULT
 from smeg.model.route_policy import RoutePolicy
 
-MESH_ADDRESSES_OPEN = "mesh-addresses-open"
-"""The code of the note that hosts outside all meshes can reach this host at its mesh addresses."""
-
 
 def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
     """`keys` are the keys that exist in no backup."""

@@ -17,7 +17,7 @@ from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
 from smeg.cli.routes import show_path
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import names_of, rows_of
-from smeg.edges.system.echo import echoes
+from smeg.edges.system.pings import echoes
 from smeg.errors import LocalError
 
 CONVERGE_INTERVAL = 0.25

@@ -16,8 +16,6 @@ from smeg.model.mesh_settings import of_mesh
 
 MAX_COMMANDS = 8
 """commands of one hook."""
-FOR_A_SHELL = frozenset(("|", "||", "&", "&&", ";", ">", ">>", "<", "2>", "2>&1"))
-"""Words that only a shell understands, unless they are quoted."""
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", re.DOTALL)
 _SHELL_SYNTAX = re.compile(
     r"""(?<!\S) (?: [0-9&]?>>?(?:&[0-9]|[^\s>]*) | <<?(?=[\s/]|$) | \|\|?(?=\s|$) | &&?(?=\s|$) | ; )  # as a word

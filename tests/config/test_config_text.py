@@ -23,7 +23,7 @@ from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listen, route, rule
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
-from smeg.model.hooks import FOR_A_SHELL, command
+from smeg.model.hooks import command
 
 BASE = defaults("host", True, {})
 OLD = """\
@@ -72,7 +72,7 @@ def test_it_has_every_key_with_its_meaning_unit_and_default() -> None:
 
 
 texts = st.text(st.characters(categories=["L", "N", "P", "S", "Zs"]), min_size=1, max_size=12).filter(str.isprintable)
-words = texts.filter(lambda text: text not in FOR_A_SHELL)
+words = texts.filter(lambda text: text not in ("|", "||", "&", "&&", ";", ">", ">>", "<", "2>", "2>&1"))
 lines = st.lists(words, max_size=3).map(lambda items: shlex.join(["/x", *items]))
 values: dict[str, st.SearchStrategy[Any]] = {
     "name": st.from_regex(r"[a-z0-9]([a-z0-9-]{0,8}[a-z0-9])?", fullmatch=True),

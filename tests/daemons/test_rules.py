@@ -103,7 +103,7 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
     assert outcome(team.cy, team.address, 80) == "connected"
     assert outcome(team.cy, team.address, 7000) == "refused"
     assert outcome(team.ada, team.address, 7000) == "connected"
-    self_test = f"from smeg.edges.system.echo import echoes; assert echoes({team.ada.address(MESH)!r}, 5)"
+    self_test = f"from smeg.edges.system.pings import echoes; assert echoes({team.ada.address(MESH)!r}, 5)"
     team.cy.host.run([sys.executable, "-c", self_test])
     assert not team.cy.pings(team.ada.address(MESH))
     assert "line 5" in team.ada.cli_in_process("why", "ada", "web", "--port", "7000").stdout

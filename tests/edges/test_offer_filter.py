@@ -9,7 +9,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network
 
 import pytest
 
-from smeg.edges.system.filter_table import FilterTable
+from smeg.edges.system.nftables import NftablesTable
 from smeg.edges.wireguard.offer import TABLE, offer_filter
 from smeg.model.host_plan import Offered
 from smeg.model.shares import Share
@@ -36,7 +36,7 @@ def test_nftables_accepts_the_rules(offered: Offered, is_exit: bool) -> None:
     if shutil.which("nft") is None:
         pytest.skip("there is no nft")
     rules = offer_filter(replace(offered, is_exit=is_exit), [LAN, SIX], MESHES, [IPv4Address("127.0.0.1")])
-    text = FilterTable("inet", TABLE).text(rules)
+    text = NftablesTable("inet", TABLE).text(rules)
     done = subprocess.run(
         ["unshare", "--map-root-user", "--net", "nft", "-f", "-"],
         input=text,

@@ -28,6 +28,7 @@ from smeg.edges.serving.dns_server import DnsServer
 from smeg.membership.ledger import Ledger
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone
+from smeg.schedule import Schedule
 
 MESH = "bench"
 HERE = IPv6Address("::1")
@@ -58,7 +59,7 @@ def serve(count: int, ready: Connection) -> None:
         select.select([server.descriptor], [], [], 1.0)
         now = time.monotonic()
         server.serve(responder.answer, zone.serves, now)
-        server.tick(now)
+        server.act(Schedule(now))
 
 
 def questions(count: int) -> Iterator[str]:

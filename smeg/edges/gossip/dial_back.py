@@ -21,7 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
 from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
-from smeg.edges.system.echo import Echo
+from smeg.edges.system.pings import Echo
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.schedule import Schedule
 from smeg.tunnels.initiation import ENTROPY, answered, initiation

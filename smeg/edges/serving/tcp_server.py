@@ -76,9 +76,6 @@ class TcpServer:
     def connections(self) -> Collection[Connection]:
         return list(self._connections.values())
 
-    def tick(self, now: float) -> None:
-        self.act(Schedule(now))
-
     def act(self, schedule: Schedule) -> None:
         """Close the connections whose timeout has passed, and accept new ones again after a pause."""
         for connection in self.connections:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address, IPv6Network
 from typing import Literal
 
-from smeg.edges.system.filter_table import MESHES, FilterTable, base_chain, table_name
+from smeg.edges.system.nftables import MESHES, NftablesTable, base_chain, table_name
 from smeg.errors import Problem
 from smeg.model.forwarding import MESH_ADDRESSES_OPEN
 
@@ -20,10 +20,10 @@ class AddressGuard:
     does the table."""
 
     def __init__(self, interface: str, family: Literal["ip", "ip6"] = "ip6") -> None:
-        self._table = FilterTable(family, table_name(interface))
+        self._table = NftablesTable(family, table_name(interface))
         self._family = family
 
-    def keep(
+    def ensure(
         self, addresses: Iterable[IPv4Address | IPv6Address], offered: Iterable[IPv6Network] = ()
     ) -> list[Problem]:
         """Admit to these addresses only packets from meshes, from this host itself, and from the networks that it

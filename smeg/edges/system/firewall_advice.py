@@ -9,8 +9,8 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
 from smeg.answers.findings import Firewall, Port
+from smeg.edges.system.firewall_chains import FilterChain, read_filters
 from smeg.edges.system.firewalld import zone_of
-from smeg.edges.system.packet_filters import FilterChain, read_filters
 
 INCOMING = ("input", "prerouting")
 OUTGOING = ("output",)

@@ -2,7 +2,7 @@
 
     backends          chooses `kernel`, `userspace` (wireguard-go, by `uapi`) or `dry_run` (in memory)
     host_backend      what the two real backends share: the link, its addresses and its routes
-    routes            the IPv6 routes in their tables, to which the routing rules of `policy_routing` lead
+    routes            the IPv6 routes in their tables, and the routing rules that lead there
     rtnetlink         the kernel's messages for all of that, sent by `netlink`
     host_ipv4         IPv4 addresses and routes
     rules_table       nftables: who may reach what

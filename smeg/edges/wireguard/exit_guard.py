@@ -24,9 +24,9 @@ from pathlib import Path
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.system.commands import run
-from smeg.edges.system.filter_table import INSTALL_HINT, MESHES, FilterTable, base_chain, chain
 from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.interfaces import read_local_networks
+from smeg.edges.system.nftables import INSTALL_HINT, MESHES, NftablesTable, base_chain, chain
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.host_ipv4 import run_ip_batch
 from smeg.edges.wireguard.routes import EXIT_RULE, METRIC, UNMARKED_TABLE, Routes
@@ -69,7 +69,7 @@ class ExitGuard:
 
     def __init__(self, folder: Path) -> None:
         self._file = folder / FILE
-        self._table = FilterTable("inet", TABLE)
+        self._table = NftablesTable("inet", TABLE)
         self._saved = b""
         """The text that was last written into the file."""
 
@@ -122,7 +122,7 @@ class ExitGuard:
 def blocks() -> bool:
     """Whether traffic can leave only by an exit, as far as this user can see."""
     routes = run(["ip", "-6", "route", "show", "type", "unreachable", "table", str(UNMARKED_TABLE)])
-    return "default" in routes.output or FilterTable("inet", TABLE).exists()
+    return "default" in routes.output or NftablesTable("inet", TABLE).exists()
 
 
 def _route_ipv4(attachment: Attachment | None, or_direct: bool) -> None:

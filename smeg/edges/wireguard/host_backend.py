@@ -13,7 +13,7 @@ from pathlib import Path
 from smeg.device.plan import batches
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.address_guard import AddressGuard
-from smeg.edges.system.forward_rules import FilterKeeper
+from smeg.edges.system.firewall_forwarding import FirewallKeeper
 from smeg.edges.system.host_watch import HostWatch
 from smeg.edges.system.sysctls import read_forwarding, turn_on
 from smeg.edges.wireguard.allowed_ips import AllowedIps
@@ -50,7 +50,7 @@ class OpenInterface:
     """Its index when it was opened. By the time it is closed, another interface may have its name."""
     ip: RouteSocket
     routes: Routes
-    filters: FilterKeeper
+    filters: FirewallKeeper
     guard: AddressGuard
 
     def link(self) -> Link:
@@ -97,7 +97,7 @@ class HostBackend(ABC):
                 self._adopt(spec)
             else:
                 raise interface_taken(spec.name, f"its kind is {link.kind or 'hardware'}, not {self.link_kind}")
-            filters, guard = FilterKeeper(spec.name), AddressGuard(spec.name)
+            filters, guard = FirewallKeeper(spec.name), AddressGuard(spec.name)
             self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip), filters, guard)
             self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
@@ -170,12 +170,12 @@ class HostBackend(ABC):
         """Have packet filters accept the forwarded packets in `need`, if `manage` permits to change the filters. Also
         blocks packets from outside the meshes to this interface's addresses. Returns the remaining problems."""
         interface = self._opened()
-        problems = interface.filters.keep(need, manage)
+        problems = interface.filters.ensure(need, manage)
         link = interface.ip.find_link(interface.spec.name)
         if link is None:
             return list(problems)
         addresses = (each.ip for each in interface.ip.addresses(link.index))
-        return [*problems, *interface.guard.keep(addresses, interface.spec.behind)]
+        return [*problems, *interface.guard.ensure(addresses, interface.spec.behind)]
 
     @property
     def descriptors(self) -> tuple[int, ...]:

@@ -46,7 +46,7 @@ class HostIpv4:
         existing = mesh_interfaces()
         shared: dict[IPv4Network, str] = {}
         for each in (each for each in attachments if each.interface in existing):
-            self._guards.setdefault(each.interface, AddressGuard(each.interface, "ip")).keep([each.address])
+            self._guards.setdefault(each.interface, AddressGuard(each.interface, "ip")).ensure([each.address])
             _attach(each)
             # If two meshes have the same network, the first one counts.
             shared = dict.fromkeys(each.shared, each.interface) | shared

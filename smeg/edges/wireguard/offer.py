@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, collapse_addresses
 from typing import Literal
 
-from smeg.edges.system.filter_table import INSTALL_HINT, MESHES, FilterTable, base_chain
-from smeg.edges.system.forward_rules import FilterKeeper
+from smeg.edges.system.firewall_forwarding import FirewallKeeper
 from smeg.edges.system.interfaces import mesh_interfaces, read_local_networks
 from smeg.edges.system.nameservers import nameservers
+from smeg.edges.system.nftables import INSTALL_HINT, MESHES, NftablesTable, base_chain
 from smeg.edges.system.sysctls import set_ipv4_sysctl
 from smeg.edges.wireguard.exit_guard import near_sets
 from smeg.edges.wireguard.host_ipv4 import set_shared_routes
@@ -32,8 +32,8 @@ class HostOffer:
     def __init__(self, manage: bool, forwards: bool) -> None:
         self._manage = manage
         self._forwards = forwards
-        self._table = FilterTable("inet", TABLE)
-        self._filters: dict[str, FilterKeeper] = {}
+        self._table = NftablesTable("inet", TABLE)
+        self._filters: dict[str, FirewallKeeper] = {}
         """The keepers of the filters for IPv4, by interface. Those for IPv6 belong to the interface itself."""
 
     def ensure(self, offered: Offered | None, attachments: Sequence[Attachment]) -> list[Problem]:
@@ -66,8 +66,8 @@ class HostOffer:
     def _forward(self, interface: str) -> list[Problem]:
         """Turn on IPv4 forwarding, and open the host's firewalls for packets from this interface."""
         set_ipv4_sysctl("ip_forward", "1")
-        keeper = self._filters.setdefault(interface, FilterKeeper(interface, family=4))
-        return keeper.keep(Need(between_members=False, beyond=True), self._manage)
+        keeper = self._filters.setdefault(interface, FirewallKeeper(interface, family=4))
+        return keeper.ensure(Need(between_members=False, beyond=True), self._manage)
 
     def remove_accept_rules(self) -> None:
         """Remove the rules that were added to the packet filters of other programs."""
@@ -80,7 +80,7 @@ def remove_unused() -> None:
     """Remove the table, and the routing rules for shared networks, if no mesh interface is left. Until then they stay,
     also without a daemon, because packets of members still arrive."""
     if not mesh_interfaces():
-        FilterTable("inet", TABLE).ensure("")
+        NftablesTable("inet", TABLE).ensure("")
         set_shared_routes({})
 
 

@@ -17,9 +17,9 @@ from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.commands import run
-from smeg.edges.system.filter_table import FilterTable
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
+from smeg.edges.system.nftables import NftablesTable
 from smeg.edges.system.underlay import source_address
 from smeg.edges.wireguard.rtnetlink import Link, NextHop, RouteSocket
 from smeg.errors import LocalError
@@ -59,7 +59,7 @@ class RelayOffload:
         """`port`: WireGuard's UDP port on this host."""
         self._port = port
         self._table = f"smeg-relay-{port}"
-        self._removal = FilterTable("netdev", self._table).text("")
+        self._removal = NftablesTable("netdev", self._table).text("")
         self._written: _Contents | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from math import ceil
 
-from smeg.edges.system.filter_table import MESHES, FilterTable, base_chain, chain, table_name
+from smeg.edges.system.nftables import MESHES, NftablesTable, base_chain, chain, table_name
 from smeg.edges.system.pings import IDENTIFIER, SELF_TEST
 from smeg.rules.access import Sources, Target, Targets
 from smeg.rules.entities import Network
@@ -44,7 +44,7 @@ class RulesFilter:
 class RulesTable:
     def __init__(self, interface: str) -> None:
         self._interface = interface
-        self._table = FilterTable("inet", table_name(interface), has_large_sets=True)
+        self._table = NftablesTable("inet", table_name(interface), has_large_sets=True)
         self._inputs: tuple[Targets | None, int] = None, 0
         self._wanted = open_filter(interface)
         """The filter for `_inputs`."""
@@ -104,7 +104,7 @@ class DryRunRulesTable:
 
 def replacing(interface: str, wanted: RulesFilter) -> str:
     """Input for `nft` that replaces the whole table atomically."""
-    return FilterTable("inet", table_name(interface)).text(str(wanted))
+    return NftablesTable("inet", table_name(interface)).text(str(wanted))
 
 
 def changing(interface: str, before: RulesFilter, after: RulesFilter) -> str | None:

@@ -20,15 +20,15 @@ import orjson
 
 from smeg.edges.system import firewalld
 from smeg.edges.system.commands import run
+from smeg.edges.system.firewall_chains import FilterChain, FilterRule, has_legacy, read_filters
 from smeg.edges.system.host_routes import PROTOCOL
 from smeg.edges.system.host_watch import filter_generation
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.edges.system.packet_filters import FilterChain, FilterRule, has_legacy, read_filters
 from smeg.errors import Problem
 from smeg.model.forwarding import NOTHING, Need
 
 MAX_ROUNDS = 3
-"""attempts to read and change the filters in one call of `keep`."""
+"""attempts to read and change the filters in one call of `ensure`."""
 COMMENT_PREFIX = "smegmesh "
 """Marks a rule as one of smegmesh's. The interface and the purpose of the rule follow."""
 Fingerprint = tuple[int, str]
@@ -89,7 +89,7 @@ def accept_rules(interface: str, need: Need) -> tuple[AcceptRule, ...]:
     return tuple(found)
 
 
-class FilterKeeper:
+class FirewallKeeper:
     """Opens the filters for one interface and one family of addresses, 4 or 6. The keeper for IPv6 also does this in
     filters for both families."""
 
@@ -102,7 +102,7 @@ class FilterKeeper:
         self._may_have_rules = True
         """At first true, because an earlier daemon may have left rules."""
 
-    def keep(self, need: Need, manage: bool) -> list[Problem]:
+    def ensure(self, need: Need, manage: bool) -> list[Problem]:
         """Accept the packets in `need`, if `manage` allows changes of the firewalls. Returns the remaining problems."""
         if need == NOTHING and self._applied is not None and not self._may_have_rules:
             return []

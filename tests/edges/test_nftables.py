@@ -13,8 +13,8 @@ pytestmark = pytest.mark.skipif(shutil.which("nft") is None, reason="nft is not 
 
 SCRIPT = """
 import subprocess
-from smeg.edges.system import filter_table
-from smeg.edges.system.filter_table import FilterTable, chain
+from smeg.edges.system import nftables
+from smeg.edges.system.nftables import NftablesTable, chain
 
 def nft(*words):
     return subprocess.run(["nft", *words], capture_output=True, text=True).stdout
@@ -23,7 +23,7 @@ def listing():
     return nft("--handle", "list", "table", "inet", "smeg-test")
 
 rules = chain("test", ["tcp dport 22 accept"])
-table = FilterTable("inet", "smeg-test")
+table = NftablesTable("inet", "smeg-test")
 assert table.ensure(rules) == ""
 loaded = listing()
 nft("add table inet other")
@@ -35,12 +35,12 @@ for damage in ("flush ruleset", "flush table inet smeg-test", "add rule inet sme
 
 def run_then_flush(*arguments):
     "A firewall that restarts may flush the rules a second time, right after the table was restored."
-    filter_table.run = run
+    nftables.run = run
     result = run(*arguments)
     nft("flush ruleset")
     return result
 
-run, filter_table.run = filter_table.run, run_then_flush
+run, nftables.run = nftables.run, run_then_flush
 rules = chain("test", ["tcp dport 80 accept"])
 table.ensure(rules)
 assert table.ensure(rules) == "" and "dport 80" in listing(), "removed between loading and listing"

@@ -1,7 +1,7 @@
 """smegmesh's own tables of nftables: writes their text, loads it with `nft`, and restores a table that another program
 has changed or removed.
 
-The owner of a table calls `FilterTable.ensure` when the rules change, and whenever `HostWatch` reports a change of the
+The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of the
 host. The name of every table begins with `smeg-`.
 """
 
@@ -35,7 +35,7 @@ def base_chain(name: str, hook: str, rules: Iterable[str]) -> str:
     return chain(name, [f"type {hook}; policy accept;", *rules])
 
 
-class FilterTable:
+class NftablesTable:
     """`family` and `name` identify the table. With `has_large_sets`, the elements of sets are not checked for changes
     by other programs, because listing them takes long."""
 

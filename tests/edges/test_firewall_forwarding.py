@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from smeg.edges.system.forward_rules import accept_rules
+from smeg.edges.system.firewall_forwarding import accept_rules
 from smeg.model.forwarding import Need
 
 ROOT = Path(__file__).parents[2]
@@ -70,7 +70,7 @@ CLOSED = {
 PLAY = """
 import json, subprocess, sys
 from ipaddress import IPv6Network
-from smeg.edges.system.forward_rules import FilterKeeper
+from smeg.edges.system.firewall_forwarding import FirewallKeeper
 from smeg.edges.system.commands import find_program
 from smeg.model.forwarding import Need
 
@@ -90,41 +90,41 @@ if kind:
 between, beyond, behind = rules_of
 need = Need(between, beyond, tuple(IPv6Network(each) for each in behind))
 before, result = rules(), {}
-left = FilterKeeper("smeg-home")
-result["left"] = [problem.hint for problem in left.keep(need, False)]
+left = FirewallKeeper("smeg-home")
+result["left"] = [problem.hint for problem in left.ensure(need, False)]
 assert rules() == before, "nothing is changed unasked"
-keeper = FilterKeeper("smeg-home")
-result["managed"] = [problem.hint for problem in keeper.keep(need, True)]
+keeper = FirewallKeeper("smeg-home")
+result["managed"] = [problem.hint for problem in keeper.ensure(need, True)]
 result["added"] = sum("smegmesh " in line for line in rules())
 again = rules()
-assert FilterKeeper("smeg-home").keep(need, True) == keeper.keep(need, True) and rules() == again, "nothing twice"
+assert FirewallKeeper("smeg-home").ensure(need, True) == keeper.ensure(need, True) and rules() == again, "nothing twice"
 keeper.close()
 assert rules() == before, "what was added is removed"
 typed = [hint.split("`")[1] for hint in result["left"]]
 for command in [each for each in typed if find_program(each.split()[0])]:
     subprocess.run(["sh", "-ec", command], check=True)
-    assert FilterKeeper("smeg-home").keep(need, False) == [], "the commands for people do it too"
+    assert FirewallKeeper("smeg-home").ensure(need, False) == [], "the commands for people do it too"
 print(json.dumps(result))
 """
 
 MEANWHILE = """
 import json, subprocess, sys
-from smeg.edges.system import forward_rules
+from smeg.edges.system import firewall_forwarding
 from smeg.model.forwarding import Need
 
 step, rules = json.load(sys.stdin)
 def load():
     subprocess.run(["nft", "-f", "-"], input="flush ruleset\\n" + rules, text=True, check=True)
 def and_load(*given, **named):
-    setattr(forward_rules, step, original)
+    setattr(firewall_forwarding, step, original)
     found = original(*given, **named)
     load()
     return found
 load()
-original = getattr(forward_rules, step)
-setattr(forward_rules, step, and_load)
-keeper = forward_rules.FilterKeeper("smeg-home")
-result = [keeper.keep(Need(True, False), True) for _ in range(2)][-1]
+original = getattr(firewall_forwarding, step)
+setattr(firewall_forwarding, step, and_load)
+keeper = firewall_forwarding.FirewallKeeper("smeg-home")
+result = [keeper.ensure(Need(True, False), True) for _ in range(2)][-1]
 listed = subprocess.run(["nft", "list", "ruleset"], capture_output=True, text=True).stdout
 print(json.dumps({"result": [str(each) for each in result], "rules": listed.count("smegmesh ")}))
 """
