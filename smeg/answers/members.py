@@ -1,6 +1,6 @@
 """The rows of `members` and `list-meshes`.
 
-A new field also needs a column in `smeg/cli/views.py` and a description in `smeg/api/models.py`.
+A new field also needs a column in `smeg/cli/members.py` and a description in `smeg/api/members.py`.
 """
 
 from __future__ import annotations
