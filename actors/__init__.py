@@ -25,5 +25,5 @@ How the daemon starts, recovers and ends:
     reloading.py     applies a changed configuration
     stop_order.py    stops the actors in stages
 
-Each of the other files has one actor, or a part of one. `docs/actors.md` lists them with their messages.
+Each of the other files has one actor, or a part of one.
 """

@@ -131,15 +131,11 @@ class ControlActor(Actor):
 
     def _forward(self, pending: _Pending, query: Query) -> m.Request:
         """The request for the actor that has to answer. Raises `LocalError`."""
-        arguments = query.arguments
-        if pending.command.name == "rules-apply":
-            # The rules may name other meshes, which the actors of one mesh do not know.
-            arguments = self._dashboard.rules(query.mesh, query.wall).request(arguments)
         if len(self._forwarded) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
         self._ticket += 1
         self._forwarded[self._ticket] = replace(pending, since=query.now)
-        return m.Request(self._ticket, pending.command.name, arguments)
+        return m.Request(self._ticket, pending.command.name, query.arguments)
 
     def _metrics(self, now: float) -> str:
         addresses = self._directory.slots if self._directory is not None else {}

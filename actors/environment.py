@@ -6,21 +6,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field
 from ipaddress import IPv4Network
-from typing import Any
 
 from actors.address import ActorKind
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.routing_table import RoutingTableActor
 from actors.store import Disk
-from smeg.config.configuration import Config, defaults
+from smeg.config.configuration import Config
 from smeg.device.interface import OpenBackend
 from smeg.documents.verifier import Verifier
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.model.route_policy import RoutePolicy
 from smeg.paths.ml_kem import INSTALLED, MlKem
 from smeg.tunnels.underlay import Underlay
 
@@ -35,27 +32,6 @@ class OptionalActor:
     make: MakeEdge
     depends_on: tuple[object, ...] = ()
     """The values from the configuration that it is made with. A reload that changes one replaces the actor."""
-
-
-@dataclass(frozen=True, slots=True, init=False)
-class Settings(Config):
-    """The configuration of a simulated host."""
-
-    routes: RoutePolicy = field(default_factory=RoutePolicy)
-    handshake_interval: float = 0.0
-    fast_detection: bool = True
-
-    def __init__(self, name: str, role: str = "peer", heartbeat_interval: float = 5.0, **keys: Any) -> None:
-        usual = defaults(name, True, {})
-        values = {each.name: getattr(usual, each.name, each.default) for each in fields(self)}
-        values |= {"name": name, "role": role, "metered": role == "metered", "backend": "dry-run"}
-        values["routes"] = RoutePolicy()
-        for key, value in (values | {"heart_beat_interval": heartbeat_interval} | keys).items():
-            object.__setattr__(self, key, value)
-
-    @property
-    def keepalive(self) -> int:
-        return self.keep_alive_wg
 
 
 def new_ledger(mesh: str) -> Ledger:
@@ -75,7 +51,6 @@ class ActorEnvironment:
     ledger: Callable[[str], Ledger] = new_ledger
     """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
     device: type[DeviceActor] = DeviceActor
-    routing: type[RoutingTableActor] = RoutingTableActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)
     handshake_interval: float = 0.0
     """seconds between two polls of WireGuard. 0 for a backend without handshakes."""
@@ -93,19 +68,3 @@ class ActorEnvironment:
     """Reads the configuration file again. Raises `LocalError`."""
     for_config: Callable[[Config], ActorEnvironment] | None = None
     """Makes the environment for a changed configuration. None in the simulator, whose configuration never changes."""
-    prober: MakeEdge | None = None
-    rules: MakeEdge | None = None
-
-    def __post_init__(self) -> None:
-        if isinstance(self.config, Settings):
-            makers = {ActorKind.PROBER: self.prober, ActorKind.RULES: self.rules}
-            object.__setattr__(self, "optional", {kind: OptionalActor(make) for kind, make in makers.items() if make})
-            object.__setattr__(self, "handshake_interval", self.config.handshake_interval)
-            object.__setattr__(self, "fast_detection", self.config.fast_detection)
-
-    @property
-    def settings(self) -> Settings:
-        config = self.config
-        return (
-            config if isinstance(config, Settings) else Settings(config.name, "metered" if config.metered else "peer")
-        )

@@ -113,13 +113,6 @@ class ExitActor(Actor):
             self._ipv4.remove_unused_guards()
             remove_unused()
 
-    def fail(self, failure: Exception) -> None:
-        # The next actor does not know the tickets, so the commands would time out.
-        message = f"the setting is saved, but this host could not be set up for it: {failure}"
-        problem = Problem("actor-failed", message, "the daemon tries again; `smeg-cli status` shows the result")
-        self.emit(m.Reply(ticket, problem=problem) for ticket in self._waiting)
-        super().fail(failure)
-
     def close(self) -> None:
         if self._watch is not None:
             self.address.watch(())

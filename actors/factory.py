@@ -13,6 +13,7 @@ from actors.base import Actor, CoreActor
 from actors.device import DeviceActor, DeviceSettings
 from actors.environment import ActorEnvironment
 from actors.paths import PathsActor
+from actors.routing_table import RoutingTableActor
 from actors.runtime import Runtime
 from actors.store import StoreActor
 from smeg import messages as m
@@ -25,10 +26,11 @@ from smeg.documents.tokens import Token
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
+from smeg.local.settings import Keys, Origin
 from smeg.membership.core import Membership
 from smeg.model.device import InterfaceSpec
 from smeg.model.forwarding import Mode
+from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.stored import StoredMesh
 from smeg.paths.core import Paths
 from smeg.routing.core import RoutingTable
@@ -72,7 +74,7 @@ class ActorFactory:
                 return StoreActor(runtime, environment.open_disk)
             case ActorKind.ROUTING:
                 core = RoutingTable(self._own, self.config.routes, runtime.wall, environment.verifier())
-                return environment.routing(runtime, "", core)
+                return RoutingTableActor(runtime, "", core)
             case ActorKind.GOSSIP:
                 return environment.gossip(self._keys)
             case ActorKind.CONTROL:
@@ -105,8 +107,7 @@ class ActorFactory:
         )
 
     def self_configured(self, mesh: str) -> m.SelfConfigured:
-        own = self._mesh_settings()
-        return m.SelfConfigured(mesh, own.name, own.gossip, own.keepalive, own.provisional, own.role)
+        return m.SelfConfigured(mesh, self._mesh_settings())
 
     def device_configured(self, stored: StoredMesh) -> m.DeviceConfigured:
         config = self.config

@@ -258,6 +258,9 @@ class Node(Actor):
             case "root-exported":
                 entry = self._meshes.find_running(str(arguments.get("mesh", "")))
                 return self._forward_to_store(m.NoteExport(ticket, entry.stored.id))
+            case "rules-apply":
+                # The rules may name other meshes, which the actors of one mesh do not know.
+                return self._forward_to_mesh(replace(request, arguments={**arguments, "meshes": self._meshes.names()}))
             case command if command in MESH_COMMANDS:
                 return self._forward_to_mesh(request)
             case command:

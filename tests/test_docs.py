@@ -8,9 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from actors.address import ActorKind
-from actors.wiring import BY_CHANNEL, LISTENERS
-
 ROOT = Path(__file__).parents[1]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
@@ -68,19 +65,6 @@ def test_every_file_module_and_test_that_is_named_exists(page: Path) -> None:
     named = {name for name in TEST.findall(code) if not exists(f"{name}.py")}
     missing += [name for name in sorted(named) if f"def {name}(" not in tests]
     assert missing == []
-
-
-def test_the_page_of_actors_says_who_hears_what_and_no_message_comes_from_nobody() -> None:
-    table = (ROOT / "docs" / "actors.md").read_text().partition("## ")[0]
-    rows = [row.split("|")[1:4] for row in table.splitlines() if row.startswith("| ") and ".py`" in row]
-    hears = {actor.partition(",")[0].strip().lower(): set(CODE.findall(heard)) for actor, heard, _ in rows}
-    says = {message for *_, said in rows for message in CODE.findall(said)}
-    assert says == {message.__name__ for message in LISTENERS} | {"Received"}
-    for role in set(ActorKind) - {ActorKind.CONTROL}:
-        expected = {message.__name__ for message, roles in LISTENERS.items() if role in roles}
-        channels = {channel.name for channel, listener in BY_CHANNEL.items() if listener is role}
-        expected |= channels | ({"Received"} if channels else set())
-        assert hears[role.value.replace("-", "")] == expected, role
 
 
 @pytest.mark.parametrize("folder", ["liveness", "membership"])

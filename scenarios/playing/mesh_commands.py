@@ -86,7 +86,7 @@ class MeshCommands:
                     self._request(founder, "admin-add", mesh=mesh, node=host)
             case a.Rules(allow):
                 admin = hosts[0] if hosts else founder
-                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], names={}, replace=True)
+                self._request(admin, "rules-apply", mesh=mesh, text=RULES[allow], replace=True)
 
     def _invite(self, mesh: str, uses: int, expires: float, then: Callable[[str | None], None]) -> None:
         """`then` is called with the token, or with None if the invitation was refused. Clients can use it, too."""

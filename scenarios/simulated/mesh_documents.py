@@ -18,7 +18,7 @@ from smeg.documents.presence_reports import DAY, PresenceReport
 from smeg.documents.records import seal_record
 from smeg.documents.signing import Document, parse
 from smeg.local.authority import create_mesh
-from smeg.local.settings import MeshSettings, RoleSetting
+from smeg.model.record_settings import MeshSettings, RoleSetting
 
 GOSSIP_PORT = 51800
 WIREGUARD_PORT = 51820

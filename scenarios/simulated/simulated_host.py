@@ -10,7 +10,7 @@ from typing import Any
 
 from actors.address import ActorKind, Addressable
 from actors.base import Actor
-from actors.environment import ActorEnvironment
+from actors.environment import ActorEnvironment, OptionalActor
 from actors.own_addresses import REFRESH_SOON
 from actors.rules import RulesActor
 from scenarios.simulated.gossip import LaterGossip, Moved, SimulatedGossip
@@ -92,8 +92,12 @@ class SimulatedHost(Host):
             self._device = NoDevice
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
-        prober, rules = self._prober if settings["routes"].probed else None, self._rules if self.has_rules else None
-        environment = replace(super()._environment(settings), ledger=self._ledger, prober=prober, rules=rules)
+        optional = {}
+        if settings["routes"].probed:
+            optional[ActorKind.PROBER] = OptionalActor(self._prober)
+        if self.has_rules:
+            optional[ActorKind.RULES] = OptionalActor(self._rules)
+        environment = replace(super()._environment(settings), ledger=self._ledger, optional=optional)
         if self.internet is None:
             return environment
         return replace(environment, underlay=partial(InternetUnderlay, self.internet.sites[self.name], self.internet))

@@ -7,20 +7,22 @@ only remembered. Everything follows from the seed.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 from actors.address import Address
 from actors.base import Actor
 from actors.device import DeviceActor
-from actors.environment import ActorEnvironment, Settings
+from actors.environment import ActorEnvironment
 from actors.node import Node
-from actors.routing_table import RoutingTableActor
 from actors.virtual import WALL_START, VirtualHost, VirtualRuntime
 from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.network import Network, Station
 from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, SimulatedMlKem
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
+from smeg.config.configuration import Config
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
@@ -29,6 +31,21 @@ from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
 from smeg.model.device import Backend, InterfaceSpec
+from smeg.model.route_policy import RoutePolicy
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedConfig(Config):
+    """A configuration whose routes are given directly, not by keys."""
+
+    routes: RoutePolicy = field(default_factory=RoutePolicy)
+
+
+def _config(name: str, role: Any = "peer", heartbeat_interval: float = 5.0, **keys: Any) -> Config:
+    """`keys` are fields of `SimulatedConfig`. `role` may also be `metered`."""
+    keys |= {"metered": True} if role == "metered" else {"role": role}
+    # A simulated host opens no folder.
+    return SimulatedConfig(Path(), Path(), name, backend="dry-run", heart_beat_interval=heartbeat_interval, **keys)
 
 
 class Host:
@@ -53,25 +70,27 @@ class Host:
         self.disk = MemoryDisk(self.identity, self.curve)
         self.station: Station = world.network.station(x25519_public(self.curve), self.name, self.address)
         self.backend: DryRunBackend | None = None
-        self._settings: Settings
+        self._config: Config
 
     @property
     def runtime(self) -> VirtualHost:
         return self._runtime
 
     def start(self, **settings: Any) -> None:
-        """Start the daemon. `settings` are fields of `Settings`."""
+        """Start the daemon. `settings` are arguments of `_config`, or `handshake_interval` and `fast_detection`."""
         self.ended.clear()
         environment = self._environment({**self.world.settings, **settings})
-        self._settings = environment.settings
+        self._config = environment.config
         node = Node(self._runtime, environment, self.ended.append)
         self._node = self._runtime.start(node)
         node.open()
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         world = self.world
+        keys = dict(settings)
+        timing = {name: keys.pop(name) for name in ("handshake_interval", "fast_detection") if name in keys}
         return ActorEnvironment(
-            Settings(self.configured_name, **settings),
+            _config(self.configured_name, **keys),
             lambda: self.disk,
             self._gossip,
             self._console,
@@ -80,8 +99,8 @@ class Host:
             lambda: world.verifier,
             world.ledger,
             self._device,
-            RoutingTableActor,
             ml_kem=SimulatedMlKem(self._runtime.entropy),
+            **timing,
         )
 
     _device: type[DeviceActor] = DeviceActor
@@ -92,8 +111,8 @@ class Host:
     def _console(self, keys: Keys) -> Actor:
         console = Console(self._runtime, self)
         self.console = console.address
-        own, settings = node_key(keys.identity), self._settings
-        self.dashboard = Dashboard(own, self.configured_name, self._runtime.now(), settings.routes, settings.keepalive)
+        own, config = node_key(keys.identity), self._config
+        self.dashboard = Dashboard(own, self.configured_name, self._runtime.now(), config.routes, config.keep_alive_wg)
         return console
 
     def on_message(self, message: Message) -> None:

@@ -11,7 +11,7 @@ The daemon computes its answers from the newest snapshots of the actors, so none
     path_reports.py      the path to each member, for all answers that show it
     path_history.py      when a path changed, and which endpoints failed
     journal.py           the events of `watch` and of the log
-    metric_families.py   every metric; `metrics.py` has two of its inputs, and `exposition.py` the text format
+    metrics.py           every metric; `exposition.py` writes the text format
     route_reports.py     `routes`
     why.py               `why`
     forecast.py          the routes that would be chosen, for `routes`, `why` and `plan`

@@ -16,8 +16,7 @@ from smeg.answers.forecast import forecast
 from smeg.answers.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members import member_rows, mesh_row, static_client_rows
 from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
-from smeg.answers.metric_families import EventCounters, Readings, metrics_page
-from smeg.answers.metrics import Process, Queue
+from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metrics_page
 from smeg.answers.notes import all_notes
 from smeg.answers.path_reports import affects_paths
 from smeg.answers.plan_reports import changes, describe

@@ -16,12 +16,11 @@ from smeg.model.enforced_rules import SETTING, read_body
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, Network, as_network, in_words, known_entities, with_named_networks
-from smeg.rules.reading import INTERNET, MAX_TEXT, PREFIXES, read
+from smeg.rules.reading import INTERNET, PREFIXES
 from smeg.rules.services import EVERYTHING, listed, read_service
-from smeg.rules.signed_rules import Checked, Remarks, SignedRules, check, rules_in
+from smeg.rules.signed_rules import Remarks, SignedRules, check_proposal, rules_in
 from smeg.wire import END_TO_END_SINCE
 
-SHOWN_MISTAKES = 10
 _FORGEABLE = {
     Kind.PHONE: "the member that serves a phone can send in its name",
     Kind.NETWORK: "the member in front of a network can send in its name",
@@ -121,16 +120,9 @@ class RulesReport:
             "problem": problem,
         }
 
-    def _checked(self, text: str) -> Checked:
-        if len(text) > MAX_TEXT:
-            raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {MAX_TEXT} are read")
-        # This is what admins sign, so nothing else is checked.
-        text = str(SignedRules(text).numbered(0).text)
-        return check(text, self._entities(), self._meshes, rules_in(self._settings))
-
     def check(self, text: str) -> dict[str, Any]:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
-        checked = self._checked(text)
+        checked = check_proposal(text, self._entities(), self._meshes, rules_in(self._settings))
         signed = checked.signed
         changes = [] if checked.mistakes else differences(rules_in(self._settings), signed, self._entities())
         allows = signed.rules is not None and bool(signed.rules.allow)
@@ -145,17 +137,6 @@ class RulesReport:
             ],
             "unable": [row for row in map(self._enforcement_row, self._view.table) if row["state"] == "cannot"],
         }
-
-    def request(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """The arguments of `rules-apply` for the mesh, with the nodes that the rules name. Raises `LocalError` if
-        anything is wrong with the rules."""
-        text = str(arguments.get("text") or "")
-        checked = self._checked(text)
-        if checked.mistakes:
-            lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
-            raise LocalError("bad-rules", "\n".join(lines), "mend this; until then the present rules stay")
-        names = {name: list(ids) for name, ids in checked.signed.names.items()}
-        return {**arguments, "names": names, "version": arguments.get("version", read(text).rules.version)}
 
     def why(self, source: str, destination: str, port: str) -> dict[str, Any]:
         """Whether a member reaches another one, and by which rule. Raises `LocalError`."""

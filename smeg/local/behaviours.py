@@ -15,8 +15,8 @@ from smeg.local.own_role import OwnRole
 from smeg.local.presence_reports import PresenceReporter
 from smeg.local.rekeying import Rekeying
 from smeg.local.renewing import Renewing
-from smeg.local.settings import MeshSettings
 from smeg.local.static_client_host import StaticClientHost
+from smeg.model.record_settings import MeshSettings
 
 
 class Behaviours:

@@ -29,7 +29,8 @@ from smeg.local.remembered import about, remember
 from smeg.local.requests import Requests
 from smeg.local.restored import Restored
 from smeg.local.saving import Change
-from smeg.local.settings import Keys, MeshSettings, Origin
+from smeg.local.settings import Keys, Origin
+from smeg.model.record_settings import MeshSettings
 from smeg.model.stored import StoredMesh
 from smeg.moved import departed
 from smeg.schedule import Schedule, Scheduled

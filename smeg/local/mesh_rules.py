@@ -6,6 +6,7 @@ node also reports in an annex which version it enforces.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from smeg import messages as m
@@ -17,9 +18,12 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model import enforced_rules
 from smeg.model.enforced_rules import SETTING
-from smeg.rules.signed_rules import NO_RULES, SignedRules, pack, rules_of
+from smeg.rules.entities import known_entities
+from smeg.rules.reading import read
+from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
 from smeg.schedule import Schedule
 
+SHOWN_MISTAKES = 10
 LONGEST_TRIAL = 24 * 3600
 """seconds."""
 LAST_VERSION = 10**15 - 1
@@ -30,6 +34,7 @@ TAKEOVER_DELAY = 30.0
 
 class MeshRules(Behaviour):
     def __init__(self, context: MeshContext) -> None:
+        self._mesh = context.mesh
         self._directory = context.directory
         self._authority = context.authority
         self._saving = context.saving
@@ -57,7 +62,9 @@ class MeshRules(Behaviour):
     def apply(self, arguments: Arguments) -> Change:
         self._check_no_trial()
         current = self._current()
-        based_on = None
+        text = str(arguments.get("text") or "")
+        names = self._check(text, arguments.get("meshes", {})).signed.names
+        based_on = read(text).rules.version
         if arguments.get("version") is not None:
             based_on = integer_argument(arguments, "version", default=0, high=LAST_VERSION, command="rules apply")
         if current is not None and arguments.get("replace") is not True and self._changed_by_others(based_on):
@@ -65,11 +72,18 @@ class MeshRules(Behaviour):
             hint = "see it with `smeg-cli rules show`, or replace it with `smeg-cli rules apply --replace`"
             raise LocalError("rules-changed", message, hint)
         trial = integer_argument(arguments, "trial", default=0, high=LONGEST_TRIAL, command="rules apply")
-        names = arguments.get("names")
-        if not isinstance(names, dict):
-            raise LocalError("bad-argument", "the rules were not checked", "use `smeg-cli rules apply`")
-        ids = {str(name): tuple(map(str, found)) for name, found in names.items()}
-        return self._sign(SignedRules(str(arguments.get("text")), ids, self._wall() + trial if trial else 0))
+        return self._sign(SignedRules(text, names, self._wall() + trial if trial else 0))
+
+    def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
+        """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
+        directory = self._directory
+        documents = directory.admin_documents.values()
+        entities = known_entities(self._mesh, directory.members, directory.annexes, documents, self._wall())
+        checked = check_proposal(text, entities, meshes, rules_of(self._current()))
+        if checked.mistakes:
+            lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
+            raise LocalError("bad-rules", "\n".join(lines), "mend this; until then the present rules stay")
+        return checked
 
     def _check_on_trial(self) -> None:
         self._authority.admin()  # Raises if this node is no admin.

@@ -27,7 +27,7 @@ from smeg.errors import RemoteError
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.dial_backs import DialBacks
 from smeg.local.reachability import Outcome, Reachability
-from smeg.local.settings import MeshSettings, RoleSetting
+from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.schedule import Schedule
 from smeg.wire import Word
 
@@ -66,9 +66,7 @@ class OwnRole(Behaviour):
             case m.DeviceReady():
                 self._latest_device = message
             case m.SelfConfigured():
-                self._settings = MeshSettings(
-                    message.name, RoleSetting(message.role), message.gossip, message.keepalive, message.provisional
-                )
+                self._settings = message.settings
                 self._reachability.endpoints_changed(now)
             case m.PortsOpened():
                 self._port_mapping = message

@@ -1,31 +1,11 @@
-"""The values that a daemon hands to each of its meshes: how the node gets into the mesh, the configuration for its
-record, and the secret keys."""
+"""How this node gets into a mesh, and the secret keys that the daemon hands to each mesh."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from enum import Enum, StrEnum
+from enum import Enum
 
-from smeg.documents.certificates import Role
-from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint
 from smeg.documents.keys import Secret
-from smeg.documents.records import OwnRecord
-from smeg.model.role_reasons import CHOSEN, METERED
-
-
-class RoleSetting(StrEnum):
-    """The role that the configuration asks for. The certificate may allow less."""
-
-    AUTO = "auto"
-    """A peer as long as the others can dial it."""
-    PEER = "peer"
-    CLIENT = "client"
-    METERED = "metered"
-    """A client that sends next to nothing, because its line is paid for by the byte."""
-
-    @property
-    def is_client(self) -> bool:
-        return self in (RoleSetting.CLIENT, RoleSetting.METERED)
 
 
 class Origin(Enum):
@@ -34,33 +14,6 @@ class Origin(Enum):
     FOUNDED = "founded"
     JOINED = "joined"
     RESUMED = "resumed"
-
-
-@dataclass(frozen=True, slots=True)
-class MeshSettings:
-    """The settings from the daemon's configuration for this node's record in a mesh."""
-
-    name: str
-    """The node's name, as others see it."""
-    role: RoleSetting
-    gossip: tuple[Endpoint, ...]
-    """The endpoints at which others dial this host: literal addresses or DNS names."""
-    keepalive: int = 0
-    """seconds; only clients use it."""
-    provisional: bool = False
-    """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
-
-    def own_record(self, allowed: Role, port: int) -> OwnRecord:
-        """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
-        listens on `port`. `own_role` adds the results of tests."""
-        if self.role is RoleSetting.METERED:
-            return OwnRecord(self.name, keepalive=self.keepalive, client=METERED)
-        if allowed is Role.CLIENT:
-            return OwnRecord(self.name, keepalive=self.keepalive)
-        if self.role is RoleSetting.CLIENT:
-            return OwnRecord(self.name, keepalive=self.keepalive, client=CHOSEN)
-        wireguard = tuple(dict.fromkeys(Endpoint(endpoint.host, port) for endpoint in self.gossip))
-        return OwnRecord(self.name, self.gossip[:MAX_ENDPOINTS], wireguard[:MAX_ENDPOINTS])
 
 
 @dataclass(frozen=True, slots=True)

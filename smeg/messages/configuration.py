@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from ipaddress import IPv6Network
 
-from smeg.documents.endpoints import Endpoint
 from smeg.model.forwarding import Mode
 from smeg.model.hooks import Hooks
+from smeg.model.record_settings import MeshSettings
 from smeg.model.route_policy import RoutePolicy
 
 
@@ -26,14 +26,7 @@ class SelfConfigured:
     """The settings for this node's record in a mesh, read again."""
 
     mesh: str
-    name: str
-    gossip: tuple[Endpoint, ...]
-    keepalive: int
-    """seconds; only clients use it."""
-    provisional: bool = False
-    """Whether the node's record keeps the endpoints that it has now, if it has any."""
-    role: str = "peer"
-    """The role that the user wants for the node: see `RoleSetting`."""
+    settings: MeshSettings
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,5 +10,5 @@ version shares everything that is the same with the one before.
 | routes | `route_policy`, `advertised_routes`, `load_sharing` |
 | IPv4, exits and shared networks | `ipv4`, `exits`, `shares`, `shared_here`, `host_plan` |
 | static clients | `static_clients`, `device_evictions` |
-| one mesh on this node | `stored`, `restored`, `mesh_settings`, `enforced_rules` |
+| one mesh on this node | `stored`, `restored`, `mesh_settings`, `record_settings`, `enforced_rules` |
 """

@@ -121,6 +121,13 @@ class Checked:
     """Names that stand for other nodes than in the present rules."""
 
 
+def check_proposal(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules) -> Checked:
+    """`check` a text that a user has sent, in the form in which it would be signed. Raises `LocalError`."""
+    if len(text) > MAX_TEXT:
+        raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {MAX_TEXT} are read")
+    return check(str(SignedRules(text).numbered(0).text), entities, meshes, present)
+
+
 def check(text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules = NO_RULES) -> Checked:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names."""
     reading = read(text)

@@ -23,8 +23,7 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.exposition import Family, Histogram, exposition
-from smeg.answers.metric_families import DROPPED, FAMILIES, table
-from smeg.answers.metrics import Process, Queue
+from smeg.answers.metrics import DROPPED, FAMILIES, Process, Queue, table
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule

@@ -96,7 +96,7 @@ def test_an_optional_actor_is_replaced_if_one_of_its_keys_changes(line: str, rep
 def test_the_role_for_the_record_follows_from_the_keys(text: str, role: str) -> None:
     host = VirtualRuntime(1).host("node")
     factory = ActorFactory(host, production(parse(text, "node.yaml", BASE), host))
-    assert factory.self_configured("home").role == role
+    assert factory.self_configured("home").settings.role == role
 
 
 def test_the_docs_list_the_keys_that_need_a_restart() -> None:

@@ -2,15 +2,7 @@
 
 from __future__ import annotations
 
-from actors.daemon import production
-from actors.threads import ThreadedRuntime
 from scenarios.simulated.simulation import World
-from smeg.config.configuration import defaults, parse
-
-
-def test_the_key_metered_sets_this_role() -> None:
-    config = parse("metered: true\n", "node.yaml", defaults("laptop", True, {}))
-    assert production(config, ThreadedRuntime()).settings.role == "metered"
 
 
 def test_a_client_on_a_metered_line_may_be_silent_for_longer_than_another() -> None:

@@ -19,7 +19,8 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.core import Mesh
 from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, Joining, JoinKeys
-from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
+from smeg.local.settings import Keys, Origin
+from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.round_trip import RoundTrip
 from smeg.model.stored import StoredMesh
 from smeg.schedule import Schedule

@@ -17,8 +17,7 @@ from tests.local.worlds import quick_mesh
 
 def apply(admin: Host, text: str, **more: object) -> int:
     """Sign rules that name no member."""
-    arguments = admin.dashboard.rules("demo", admin.runtime.wall()).request({"text": text, **more})
-    return int(admin.ask("rules-apply", mesh="demo", **arguments)["version"])
+    return int(admin.ask("rules-apply", mesh="demo", text=text, **more)["version"])
 
 
 def text_on(host: Host) -> str | None:

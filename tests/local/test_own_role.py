@@ -12,7 +12,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.local.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
-from smeg.local.settings import MeshSettings, RoleSetting
+from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient
 from tests.builders import MadeMesh, NodeLedger, record_of
 from tests.local.worlds import context_of

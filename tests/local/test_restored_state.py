@@ -19,7 +19,8 @@ from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.tokens import Contact
 from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, MeshSettings, Origin, RoleSetting
+from smeg.local.settings import Keys, Origin
+from smeg.model.record_settings import MeshSettings, RoleSetting
 from smeg.model.static_clients import StaticClient, body
 from smeg.model.stored import StoredMesh
 from tests.builders import QUICK, VERIFIER, WALL, NodeLedger, secret

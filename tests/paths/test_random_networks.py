@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from smeg.local.settings import MeshSettings
+from smeg.model.record_settings import MeshSettings
 from smeg.wire import END_TO_END_SINCE
 from tests.paths.random_networks import RandomNetwork
 

@@ -27,7 +27,7 @@ def world() -> World:
     admin.ask("new-mesh", name="work")
     admin.ask("add-static", mesh="demo", name="phone", wireguard=wireguard_text(x25519_public(secret("phone"))))
     world.run(2.0)
-    admin.ask("rules-apply", mesh="demo", **report(world).request({"text": RULES}))
+    admin.ask("rules-apply", mesh="demo", text=RULES)
     world.run(1.0)
     return world
 

@@ -1,8 +1,8 @@
 """smegmesh's own tables of nftables: writes their text, loads it with `nft`, and restores a table that another program
 has changed or removed.
 
-The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of the
-host. The name of every table begins with `smeg-`.
+The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of
+the host. The name of every table begins with `smeg-`.
 """
 
 from __future__ import annotations
