@@ -63,7 +63,7 @@ class Beats:
         if message.payload[:1] != Word.BEAT.value:
             return False
         endpoints = partial(resolve, target.endpoints, now)
-        if not self._datagrams.send(target.curve, message.mesh, message.payload, endpoints):
+        if not self._datagrams.send(target.curve, message.mesh, message.payload, endpoints, now):
             return False
         transport.mark_used(target.curve, now)
         return True

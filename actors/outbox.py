@@ -17,16 +17,16 @@ from smeg.schedule import Schedule
 
 HELD_FOR = 5.0
 """seconds for which messages wait for a connection."""
-HELD_MESSAGES = 64
+MAX_HELD_MESSAGES = 64
 """for each receiver."""
-HELD_BYTES = 512 * 1024
+MAX_HELD_BYTES = 512 * 1024
 """for each receiver."""
-HELD_RECEIVERS = 1024
+MAX_HELD_RECEIVERS = 1024
 
 Outgoing = m.SendMember | m.SendGuest
 
 
-class Held:
+class HeldMessages:
     """The messages for one receiver, which wait until `until`. If there are too many, the oldest are dropped."""
 
     def __init__(self, endpoints: tuple[Endpoint, ...], until: float) -> None:
@@ -38,7 +38,7 @@ class Held:
     def add(self, message: Outgoing) -> None:
         self.messages.append(message)
         self._bytes += len(message.payload)
-        while len(self.messages) > HELD_MESSAGES or self._bytes > HELD_BYTES:
+        while len(self.messages) > MAX_HELD_MESSAGES or self._bytes > MAX_HELD_BYTES:
             self._bytes -= len(self.messages.popleft().payload)
 
 
@@ -50,7 +50,7 @@ class Outbox:
         self._switchboard = switchboard
         self._resolver = resolver
         self._beats = beats
-        self._held: dict[bytes, Held] = {}
+        self._held: dict[bytes, HeldMessages] = {}
         self.unanswered = 0
         """Messages that were dropped because no connection was made in time."""
         self.unknown_receivers = 0
@@ -118,8 +118,8 @@ class Outbox:
 
     def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
         self.dial(target.curve, target.endpoints, now)
-        if len(self._held) < HELD_RECEIVERS or target.curve in self._held:
-            self._held.setdefault(target.curve, Held(target.endpoints, now + HELD_FOR)).add(message)
+        if len(self._held) < MAX_HELD_RECEIVERS or target.curve in self._held:
+            self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HELD_FOR)).add(message)
         else:
             self.unanswered += 1
 

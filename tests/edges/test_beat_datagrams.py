@@ -55,7 +55,7 @@ class Pair:
         """Send a heartbeat. Returns whether it went by datagram only. Otherwise the receiver gets it over the
         connection."""
         self.now += BEAT_EVERY
-        if self.sender.send(RECEIVER, mesh, beat, lambda: self.endpoints):
+        if self.sender.send(RECEIVER, mesh, beat, lambda: self.endpoints, self.now):
             return True
         for offer in self.receiver.offer(SENDER, (HOST, self.port), self.now):
             word, items = unpack(offer)
@@ -182,11 +182,19 @@ def test_a_sender_that_has_started_anew_is_soon_heard_by_datagram_again(pair: Pa
     assert pair.beat()
 
 
-def test_the_heartbeats_of_two_meshes_are_not_mixed_up(pair: Pair) -> None:
+def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
     pair.agree()
-    for mesh in ("home", "work") * (FULL_REPEATS + 1):
-        assert pair.beat(mesh)
-        assert pair.heard() == [(name_of(mesh), BEAT)]
+    assert pair.beat("home")
+    pair.now -= 0.8 * BEAT_EVERY
+    assert pair.beat("work", OTHER)
+    before = pair.sender.counts["messages-out"]
+    for _ in range(10):
+        assert pair.beat("home")
+        pair.now -= 0.8 * BEAT_EVERY
+        assert pair.beat("work", OTHER)
+        pair.now -= 0.2 * BEAT_EVERY
+    assert pair.sender.counts["messages-out"] - before <= 11
+    assert sorted(pair.heard()[-2:]) == sorted([(name_of("home"), BEAT), (name_of("work"), OTHER)])
 
 
 beats = st.lists(

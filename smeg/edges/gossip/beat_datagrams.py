@@ -9,6 +9,8 @@ arriving later, the node pings the member again and again over the connection. S
 return to the connection, and its pongs keep it alive meanwhile.
 
 Heartbeats that have not changed are left out of a datagram if the receiver understands that. It says so with its offer.
+
+One datagram serves all meshes that two nodes share.
 """
 
 from __future__ import annotations
@@ -24,9 +26,10 @@ from dataclasses import dataclass, field
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.listener import ANY
-from smeg.edges.gossip.sealed_beats import KEY, LARGEST, NUMBER, name_of, number_of, seal, unseal
+from smeg.edges.gossip.sealed_beats import KEY, LARGEST, MAX_BEATS, NUMBER, name_of, number_of, seal, unseal
 from smeg.edges.system.sockets import underlay_socket
 from smeg.errors import RemoteError
+from smeg.liveness.beat import BEAT_EVERY
 from smeg.messages import Channel
 from smeg.wire import Word, expect, pack
 
@@ -48,6 +51,8 @@ datagrams do not reach it."""
 FULL_REPEATS = 3
 """times that a heartbeat is sent in full before it is left out, because some datagrams may be lost. A member that pings
 this node may have got none of them, so the count starts again."""
+PIGGYBACK_TIME = 0.6 * BEAT_EVERY
+"""seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
 BATCH = 64
 """datagrams that are read before others get their turn."""
 
@@ -78,12 +83,14 @@ class _Outbound:
     """The endpoint to which each datagram went, by its counter."""
     endpoint: Endpoint | None = None
     """The endpoint at which datagrams arrive, once it is known."""
+    beats: dict[bytes, tuple[bytes, float]] = field(default_factory=dict)
+    """The newest heartbeat of each mesh and when it was handed in, by the name of the mesh."""
+    sent_at: float = 0.0
     brief: bool = False
     """Whether the member understands datagrams without the heartbeats that it knows already."""
-    last: tuple[str, bytes] | None = None
-    """The last heartbeat, with its mesh."""
+    last: list[tuple[bytes, bytes]] = field(default_factory=list)
     repeats: int = 0
-    """How often in a row it was sent."""
+    """`last` is what was sent last, and `repeats` how often in a row."""
     pings: int = 0
     pinged_at: float = 0.0
 
@@ -155,8 +162,7 @@ class BeatDatagrams:
                 continue
             if counter <= inbound.newest:
                 continue
-            inbound.newest = counter
-            inbound.contents = contents
+            inbound.newest, inbound.contents = counter, contents
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
             acknowledgement = pack(Word.BEAT_CAME, [counter.to_bytes(4, "big")]) if counter <= MAX_TRIALS else None
             found.append((inbound.curve, beats, acknowledgement))
@@ -185,20 +191,30 @@ class BeatDatagrams:
         (counter,) = expect(items, 4)
         if outbound is not None and outbound.endpoint is None:
             outbound.endpoint = outbound.tried.get(int.from_bytes(counter, "big"))
-            outbound.counter = MAX_TRIALS
-            outbound.repeats = 0
+            outbound.counter, outbound.repeats = MAX_TRIALS, 0
 
-    def send(self, curve: bytes, mesh: str, beat: bytes, endpoints: Callable[[], Iterable[Endpoint]]) -> bool:
+    def send(
+        self, curve: bytes, mesh: str, beat: bytes, endpoints: Callable[[], Iterable[Endpoint]], now: float
+    ) -> bool:
         """Send a heartbeat to a member that receives datagrams. Returns whether it need not go over the connection."""
         outbound = self._outbound.get(curve)
         if outbound is None:
             return False
+        name = name_of(mesh)
         if outbound.endpoint is None:
             for endpoint in list(endpoints())[:MAX_ENDPOINTS] if outbound.counter < MAX_TRIALS else ():
-                self._send(outbound, endpoint, mesh, beat)
+                self._send(outbound, endpoint, [(name, beat)])
                 outbound.tried[outbound.counter] = endpoint
             return False
-        self._send(outbound, outbound.endpoint, mesh, beat)
+        before = outbound.beats.get(name)
+        outbound.beats[name] = beat, now
+        was_sent = before is not None and before[0] == beat and before[1] <= outbound.sent_at
+        if was_sent and len(outbound.beats) > 1 and outbound.sent_at > now - PIGGYBACK_TIME:
+            return True
+        outbound.beats = {name: last for name, last in outbound.beats.items() if last[1] > now - 2 * BEAT_EVERY}
+        beats = [(name, beat) for name, (beat, _) in outbound.beats.items()]
+        self._send(outbound, outbound.endpoint, beats[-MAX_BEATS:])
+        outbound.sent_at = now
         return True
 
     def pinged(self, curve: bytes, now: float) -> None:
@@ -207,8 +223,7 @@ class BeatDatagrams:
         if outbound is None:
             return
         outbound.pings = outbound.pings + 1 if now < outbound.pinged_at + PING_GAP else 1
-        outbound.pinged_at = now
-        outbound.repeats = 0
+        outbound.pinged_at, outbound.repeats = now, 0
         if outbound.pings >= PINGS_UNTIL_FALLBACK:
             self.forget(curve)
 
@@ -217,12 +232,12 @@ class BeatDatagrams:
         offer."""
         self._outbound.pop(curve, None)
 
-    def _send(self, outbound: _Outbound, endpoint: Endpoint, mesh: str, beat: bytes) -> None:
+    def _send(self, outbound: _Outbound, endpoint: Endpoint, beats: list[tuple[bytes, bytes]]) -> None:
         outbound.counter += 1
-        outbound.repeats = outbound.repeats + 1 if (mesh, beat) == outbound.last else 1
-        outbound.last = (mesh, beat)
+        outbound.repeats = outbound.repeats + 1 if beats == outbound.last else 1
+        outbound.last = beats
         brief = outbound.brief and outbound.endpoint is not None and outbound.repeats > FULL_REPEATS
-        datagram = seal(outbound.number, outbound.key, outbound.counter, [(name_of(mesh), beat)], brief)
+        datagram = seal(outbound.number, outbound.key, outbound.counter, beats, brief)
         if self._send_socket is None:
             self._send_socket = _any_family()
         needs_mapping = self._send_socket.family is socket.AF_INET6 and ":" not in endpoint.host

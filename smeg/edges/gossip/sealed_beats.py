@@ -1,9 +1,8 @@
 """The format of a datagram with heartbeats. It proves its sender, and that it is not a replay.
 
-A datagram begins with a number of 4 bytes that names the key, a counter, and a tag over everything. Then it has 4 bytes
-that name the mesh, and the heartbeat without its first byte. Older versions put the heartbeats of several meshes into
-one datagram. The receiver chose the number and the key, and sent them over the connection. Nothing in a datagram is
-secret.
+A datagram begins with a number of 4 bytes that names the key, a counter, and a tag over everything. Then it has, for
+each mesh that the two nodes share, 4 bytes that name the mesh, and the heartbeat without its first byte. The receiver
+chose the number and the key, and sent them over the connection. Nothing in a datagram is secret.
 
 Most datagrams say the same as the one before. These are brief: the heartbeats are left out. The tag still covers them,
 so it is only right if the receiver knows them.
